@@ -44,6 +44,7 @@ enum KeyedMeasures {
     private static let keys = 0..<2000
     private static let rounds = 10
     private static let threshold = 6.0
+    private static let pipelinedThreshold = 0.5
     private static let cartThreshold = 200.0
 
     static func all(on nodes: [Node]) async throws -> [MeasureResult] {
@@ -80,7 +81,7 @@ enum KeyedMeasures {
     private static func pipelined(_ name: String, _ begin: (_ key: Int) async throws -> Call<Int>) async throws
         -> MeasureResult
     {
-        try await measure("\(name), pipelined") {
+        try await measure("\(name), pipelined", threshold: pipelinedThreshold) {
             var calls: [Call<Int>] = []
             for key in keys { calls.append(try await begin(key)) }
             for call in calls { _ = try await call.value }

@@ -1,6 +1,15 @@
 import Glibc
 import Synchronization
 
+/// Sees the first outcome of a ``PendingReply`` before the reply has it, on the thread that answers.
+package protocol ReplyInterceptor: AnyObject, Sendable {
+    /// Notes that the reply is about to succeed.
+    func noteSuccess()
+
+    /// Takes the place of a failure. The interceptor must answer the reply, at once or later.
+    func intercept(_ failure: any Error, of reply: PendingReply)
+}
+
 /// A call whose outcome a task waits for, or is about to. The first outcome counts; later outcomes are dropped.
 ///
 /// If the outcome arrives before the task waits, the task goes on without being suspended.
@@ -22,6 +31,11 @@ package final class PendingReply: @unchecked Sendable {
     @exclusivity(unchecked) package var receipt = UpdateReceipt(version: 0, time: Timestamp(nanoseconds: 0))
     /// Measures the time until the outcome; nil for most calls. Written before the message is sent.
     @exclusivity(unchecked) package var timing: (histogram: DurationHistogram, start: Int64)?
+
+    /// Nil for most calls. Written before the message is sent.
+    @exclusivity(unchecked) private var interceptor: (any ReplyInterceptor)?
+    /// True until the interceptor has seen an outcome.
+    private let isIntercepting = Atomic<Bool>(false)
 
     /// The reply of the messages that no caller waits for.
     package static let unawaited = PendingReply()
@@ -82,6 +96,7 @@ package final class PendingReply: @unchecked Sendable {
             error = nil
             result = ReplySlot()
         }
+        if interceptor != nil { interceptor = nil }
         id = nil
         result.type = nil
         phase.store(Phase.pending, ordering: .relaxed)
@@ -101,20 +116,26 @@ package final class PendingReply: @unchecked Sendable {
     /// The error of the reply, if it has failed.
     package var failure: (any Error)? { isAnswered ? error : nil }
 
-    package func succeed<Value: Sendable>(_ value: Value) { answer { $0.result.put(value) } }
+    /// Passes the first outcome to an interceptor. No thread may be able to answer yet.
+    package func intercept(with interceptor: any ReplyInterceptor) {
+        self.interceptor = interceptor
+        isIntercepting.store(true, ordering: .relaxed)
+    }
 
-    package func fail(_ error: any Error) { answer { $0.error = error } }
+    package func succeed<Value: Sendable>(_ value: Value) { answer(failure: nil) { $0.result.put(value) } }
+
+    package func fail(_ error: any Error) { answer(failure: error) { $0.error = error } }
 
     /// Takes the outcome of another call, which is answered.
     package func answer(like other: PendingReply) {
-        answer {
+        answer(failure: other.error) {
             $0.error = other.error
             $0.result = other.result
         }
     }
 
     package func answer(with outcome: ReplyOutcome) {
-        answer {
+        answer(failure: outcome.error) {
             $0.error = outcome.error
             $0.result = outcome.result
         }
@@ -127,7 +148,11 @@ package final class PendingReply: @unchecked Sendable {
     }
 
     @inline(__always)
-    private func answer(_ write: (PendingReply) -> Void) {
+    private func answer(failure: (any Error)?, _ write: (PendingReply) -> Void) {
+        if let interceptor, isIntercepting.exchange(false, ordering: .relaxed) {
+            if let failure { return interceptor.intercept(failure, of: self) }
+            interceptor.noteSuccess()
+        }
         if leavePending(for: Phase.answering) == Phase.pending {
             write(self)
             if timing != nil { endTiming() }
@@ -202,8 +227,11 @@ package final class PendingReply: @unchecked Sendable {
         if !mustWait { waiter.resume() }
     }
 
+    /// An interceptor may have sent the call again, in a message with another identity.
     @usableFromInline
-    func identified(_ error: any Error) -> any Error { error.naming(id.map { CallID(.member($0)) }) }
+    func identified(_ error: any Error) -> any Error {
+        interceptor == nil ? error.naming(id.map { CallID(.member($0)) }) : error
+    }
 
     private func cancel() {
         switch cancellation {

@@ -8,10 +8,10 @@ protocol ShardLinks: Sendable {
     /// Returns the shard of each slot, as the map knows it.
     func layout(by deadline: Int64) async throws -> SlotLayout
 
-    /// Returns when a shard can be called. On a member the result is the shard's group, which stays valid. In a client it is nil,
+    /// Returns when a shard can be called. On a member the result is the shard's channel, which stays valid. In a client it is nil,
     /// because sessions end.
     @discardableResult
-    nonisolated(nonsending) func open(_ shard: Int) async throws -> Group<DynamicActor>?
+    nonisolated(nonsending) func open(_ shard: Int) async throws -> CallChannel?
 
     nonisolated(nonsending) func run(_ calls: CallList, at shard: Int, by deadline: Int64) async throws
         -> [ReplyOutcome]
@@ -151,8 +151,8 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
     }
 
     @discardableResult
-    nonisolated(nonsending) func open(_ shard: Int) async throws -> Group<DynamicActor>? {
-        Group(ofMember: try await group(shard))
+    nonisolated(nonsending) func open(_ shard: Int) async throws -> CallChannel? {
+        try await group(shard).memberChannel
     }
 
     nonisolated(nonsending) func run(_ calls: CallList, at shard: Int, by deadline: Int64) async throws

@@ -1,13 +1,13 @@
 import DequeModule
 import Synchronization
 
-/// Takes the keyed updates of this process to their shards.
+/// Takes the keyed updates of this process to their shards. Calls that name the same slot run in the order in which they were begun.
 ///
-/// Each shard has a lane with one batch on its way; the calls that wait meanwhile form the next batch. Calls that name the same slot run
-/// in the order in which they were submitted. For that, all unsent calls of a slot are in one lane, and a call with several slots
-/// waits at a gate for each slot.
+/// A replica's call whose keys are in one shard goes straight into that shard's ring: see ``DirectCalls``. Only the other calls are
+/// routed: those of clients and spares, those with keys in several shards, and those that a shard has refused.
 ///
-/// On a member, a caller that waits for its outcome and finds the lane idle sends its call itself, without a batch or a further task.
+/// Each shard has a lane with one batch of routed calls on its way; the calls that wait meanwhile form the next batch. All unsent calls of
+/// a slot are in one lane, and a call with several slots waits at a gate for each slot.
 final class ShardRouter: Sendable {
     /// The number of calls without an outcome from which callers wait. It bounds the memory of a fast pipeline.
     private static let callsMax = 1 << 15
@@ -45,7 +45,7 @@ final class ShardRouter: Sendable {
         @exclusivity(unchecked) var yieldsAt = Int64.max
         @exclusivity(unchecked) var hasLeftGates = false
         let deadline: Int64
-        let reply = PendingReply()
+        let reply: PendingReply
         /// The number of gates at which it is not this call's turn yet.
         @exclusivity(unchecked) var closedGates = 0
         /// The number of times that a shard has redirected the call.
@@ -53,19 +53,28 @@ final class ShardRouter: Sendable {
         /// True if the deadline has passed before the call was sent.
         @exclusivity(unchecked) var isDropped = false
 
-        init(_ call: EncodedCall, slot: Int, slots: [Int], deadline: Int64, isAwaited: Bool) {
+        init(
+            _ call: EncodedCall, _ keys: NamedKeys, hasGates: Bool, deadline: Int64, isAwaited: Bool,
+            reply: PendingReply = PendingReply()
+        ) {
+            let slots = keys.others.isEmpty || !hasGates ? [] : keys.sorted.map(Slot.of).withoutRepeats
             self.isAwaited = isAwaited
             self.call = call
-            self.slot = slot
-            self.slots = slots
+            slot = keys.firstSlot
+            self.slots = slots.count > 1 ? slots : []
             self.deadline = deadline
+            self.reply = reply
         }
     }
 
     /// The calls for one shard.
     private struct Lane {
-        /// The shard's group; nil before the first batch, and always in a client.
-        var group: Group<DynamicActor>?
+        /// Nil before the first batch, and always in a client.
+        var direct: DirectCalls?
+        /// The generation that the shard has last named.
+        var generation: UInt16 = 0
+        /// The direct calls that the shard has refused, in their order. They are routed when no direct call is in flight.
+        var refused: [Routed] = []
         /// The calls for the next batches.
         var waiting: Deque<Routed> = []
         /// The batch that is on its way.
@@ -75,7 +84,7 @@ final class ShardRouter: Sendable {
         var postponed: [Int64: Routed] = [:]
         /// The tickets whose outcomes this process has, and the shard may drop.
         var fetched: [Int64] = []
-        /// True while a task sends the lane's batches, or a caller sends its own call.
+        /// True while a task sends the lane's batches.
         var isSending = false
         /// True while a task asks for the outcomes of the postponed calls.
         var isPolling = false
@@ -95,8 +104,16 @@ final class ShardRouter: Sendable {
         case taken
         /// The router does not know the shards of the slots yet.
         case needsLayout
-        /// The router has too many calls. The reply comes when there is room again.
+        /// The router has too many calls, or earlier calls are still in a ring. The reply comes when that may have changed.
         case needsRoom(PendingReply)
+    }
+
+    /// The way in which a call goes straight into a shard's ring.
+    private enum DirectWay {
+        /// No earlier call can be refused, and the caller makes no later call before the outcome. So the call needs no generation.
+        case alone(shard: Int, DirectCalls)
+        /// The call is counted as in flight. `followsOthers` is true if earlier calls are in flight too.
+        case inPipeline(DirectCalls, generation: UInt16, followsOthers: Bool)
     }
 
     private struct State {
@@ -112,16 +129,24 @@ final class ShardRouter: Sendable {
         var calls = 0
         /// The size of the arguments of the calls without an outcome.
         var bytes = 0
-        /// The reply that callers wait for until there is room for more calls; nil if no caller waits.
+        /// The reply that callers wait for until they may try to submit again; nil if no caller waits.
         var room: PendingReply?
         /// The alarm stays set when the last call ends, because setting it starts a task.
         var alarm = DeadlineAlarm()
         /// The lanes that need a task.
-        var woken: [(shard: Int, group: Group<DynamicActor>?)] = []
+        var woken: [(shard: Int, direct: DirectCalls?)] = []
 
         var hasRoom: Bool { calls < ShardRouter.callsMax && bytes < ShardRouter.bytesMax }
 
         func hasGate(at slot: Int) -> Bool { !gates.isEmpty && gates[slot] != nil }
+
+        /// Returns true if a routed call that names a slot has no outcome yet.
+        func routes(_ slot: Int) -> Bool { passed[slot] > 0 || hasGate(at: slot) }
+
+        func direct(of slot: Int) -> DirectCalls? {
+            let shard = Int(owners[slot])
+            return shard < lanes.count ? lanes[shard].direct : nil
+        }
     }
 
     private let links: any ShardLinks
@@ -152,22 +177,123 @@ final class ShardRouter: Sendable {
 
     /// Notes where a slot has moved, unless updates are on their way to its former shard. Their answers will tell.
     func note(_ slot: Int, movedTo shard: Int) {
-        state.withLock { if $0.passed[slot] == 0, $0.gates[slot] == nil { $0.owners[slot] = Int16(shard) } }
+        state.withLock { state in
+            if !state.routes(slot), state.direct(of: slot)?.isIdle != false { state.owners[slot] = Int16(shard) }
+        }
     }
 
-    // MARK: - Submitting
+    // MARK: - Direct calls
 
     /// Gives an update its place among the calls of its slots, and returns its reply.
+    nonisolated(nonsending) func begin(
+        _ keys: NamedKeys, _ method: UInt32, by deadline: Int64, isAwaited: Bool = false,
+        _ arguments: (inout CallArguments) throws -> Void
+    ) async throws -> PendingReply {
+        try keys.check()
+        try Task.checkCancellation()
+        // A batch has no tracing context, and a method must not see one only at times.
+        let way = CallBaggage.current() == nil ? state.withLock({ directWay(for: keys, isAwaited, &$0) }) : nil
+        switch way {
+        case .alone(let shard, let direct):
+            let reply = try await direct.channel.reply(toUpdate: method, by: deadline, arguments)
+            guard let failure = reply.failure else { return reply }
+            if let answer = try answer(
+                after: failure, of: EncodedCall(method, arguments), keys, at: shard, by: deadline)
+            {
+                return answer
+            }
+        case .inPipeline(let direct, let generation, let followsOthers):
+            let reply = await direct.begin(method, in: generation, by: deadline, mayWait: followsOthers, arguments)
+            if let reply { return reply }
+        case nil: break
+        }
+        return try await submit(EncodedCall(method, arguments), keys, by: deadline, isAwaited: isAwaited)
+    }
+
+    private func directWay(for keys: NamedKeys, _ isAwaited: Bool, _ state: inout State) -> DirectWay? {
+        guard !state.owners.isEmpty, keys.first != nil else { return nil }
+        let slot = keys.firstSlot
+        let shard = state.owners[slot]
+        guard let direct = state.direct(of: slot), !direct.isDraining, direct.channel.sendsItself,
+            keys.allSlotsSatisfy({ state.owners[$0] == shard && !state.routes($0) })
+        else { return nil }
+        let followsOthers = !direct.isIdle
+        if isAwaited, !followsOthers { return .alone(shard: Int(shard), direct) }
+        // A pipeline that mixes both ways would wait for its direct calls before each routed call.
+        guard followsOthers || state.calls == 0 else { return nil }
+        direct.noteBegun()
+        return .inPipeline(direct, generation: state.lanes[Int(shard)].generation, followsOthers: followsOthers)
+    }
+
+    /// Returns the reply for an awaited direct call that has failed or was postponed; nil if its slot has moved.
+    private func answer(
+        after failure: any Error, of call: EncodedCall, _ keys: NamedKeys, at shard: Int, by deadline: Int64
+    ) -> PendingReply? {
+        let routed = Routed(call, keys, hasGates: false, deadline: deadline, isAwaited: true)
+        switch failure as? Redirection {
+        case .moved(let owner) where (0..<ShardMap.shardsMax).contains(owner):
+            note(routed.slot, movedTo: owner)
+            return nil
+        case .postponed(let ticket):
+            routed.hasLeftGates = true
+            change { state in
+                count(routed, &state)
+                state.lanes[shard].postponed[ticket] = routed
+            }
+            beginPolling(at: shard)
+        default: routed.reply.answer(with: outcome(after: failure, at: shard))
+        }
+        return routed.reply
+    }
+
+    /// Answers a pipelined direct call that has failed, or keeps it for a batch if the shard has refused it.
+    func note(_ failure: any Error, of reply: PendingReply, at shard: Int) {
+        guard case .refused(let generation, let call, let keys)? = failure as? Redirection else {
+            return reply.answer(with: outcome(after: failure, at: shard))
+        }
+        let routed = Routed(
+            call, NamedKeys(keys), hasGates: injectedBug != .pipeline, deadline: reply.deadline, isAwaited: false,
+            reply: reply)
+        change { state in
+            setAlarm(by: routed.deadline, &state)
+            state.lanes[shard].generation = generation
+            state.lanes[shard].refused.append(routed)
+            _ = drain(shard, &state)
+        }
+    }
+
+    /// Continues after the last direct call of a draining shard has ended.
+    func noteDrained(_ shard: Int) {
+        change { state in if state.lanes[shard].direct?.isDraining == true { _ = drain(shard, &state) } }
+    }
+
+    /// Stops the direct calls of a shard. Returns true if none is in flight: the refused calls are then routed, before any later call.
+    private func drain(_ shard: Int, _ state: inout State) -> Bool {
+        guard shard < state.lanes.count, let direct = state.lanes[shard].direct, !direct.isIdle else { return true }
+        guard direct.drain() else { return false }
+        for routed in exchange(&state.lanes[shard].refused, with: []) {
+            count(routed, &state)
+            add(routed, &state)
+        }
+        state.room.take()?.succeed(())
+        return true
+    }
+
+    private func outcome(after failure: any Error, at shard: Int) -> ReplyOutcome {
+        ReplyOutcome(error: Self.error(forCallsAfter: failure, at: shard)).portable(in: links.referenceScope)
+    }
+
+    // MARK: - Routed calls
+
+    /// Gives an update its place in a lane, and returns its reply.
     nonisolated(nonsending) func submit(
         _ call: EncodedCall, _ keys: NamedKeys, by deadline: Int64, isAwaited: Bool = false
     ) async throws
         -> PendingReply
     {
         try keys.check()
-        let slots = keys.others.isEmpty || injectedBug == .pipeline ? [] : keys.sorted.map(Slot.of).withoutRepeats
-        let routed = Routed(
-            call, slot: keys.firstSlot, slots: slots.count > 1 ? slots : [], deadline: deadline, isAwaited: isAwaited)
-        if slots.count > 1 { try await waitForShards(of: slots, by: deadline) }
+        let routed = Routed(call, keys, hasGates: injectedBug != .pipeline, deadline: deadline, isAwaited: isAwaited)
+        if !routed.slots.isEmpty { try await waitForShards(of: routed.slots, by: deadline) }
         while true {
             try Task.checkCancellation()
             switch change({ admit(routed, &$0) }) {
@@ -207,15 +333,22 @@ final class ShardRouter: Sendable {
     private func admit(_ routed: Routed, _ state: inout State) -> Admission {
         guard !state.owners.isEmpty else { return .needsLayout }
         setAlarm(by: routed.deadline, &state)
-        guard state.hasRoom else {
+        var isDrained = drain(Int(state.owners[routed.slot]), &state)
+        for slot in routed.slots where !drain(Int(state.owners[slot]), &state) { isDrained = false }
+        guard isDrained, state.hasRoom else {
             let room = state.room ?? PendingReply(onCancel: .waitsOn)
             state.room = room
             return .needsRoom(room)
         }
-        state.calls += 1
-        state.bytes += routed.call.arguments.count
+        count(routed, &state)
         add(routed, &state)
         return .taken
+    }
+
+    private func count(_ routed: Routed, _ state: inout State) {
+        setAlarm(by: routed.deadline, &state)
+        state.calls += 1
+        state.bytes += routed.call.arguments.count
     }
 
     /// Changes the state, and then starts the tasks of lanes that have got work.
@@ -226,8 +359,8 @@ final class ShardRouter: Sendable {
         }
         guard let woken else { return result }
         // Detached, so that the calls of other tasks do not get the tracing context of this one.
-        for (shard, group) in woken {
-            Task.detached(executorPreference: group?.executor) { await self.sendAll(to: shard, through: group) }
+        for (shard, direct) in woken {
+            Task.detached(executorPreference: direct?.executor) { await self.sendAll(to: shard, isOpen: direct != nil) }
         }
         return result
     }
@@ -271,7 +404,7 @@ final class ShardRouter: Sendable {
 
     private func wake(_ shard: Int, _ state: inout State) {
         if !exchange(&state.lanes[shard].isSending, with: true) {
-            state.woken.append((shard, state.lanes[shard].group))
+            state.woken.append((shard, state.lanes[shard].direct))
         }
     }
 
@@ -301,77 +434,20 @@ final class ShardRouter: Sendable {
         if !state.gates.isEmpty, state.passed[slot] == 0 { advanceGate(of: slot, &state) }
     }
 
-    // MARK: - Calls that their callers send
-
-    /// Does the same as ``submit(_:_:by:isAwaited:)`` for a caller that waits for the reply next.
-    nonisolated(nonsending) func run(_ call: EncodedCall, _ keys: NamedKeys, by deadline: Int64) async throws
-        -> PendingReply
-    {
-        try keys.check()
-        let slot = keys.firstSlot
-        // A batch has no tracing context, and a method must not see one only at times.
-        let mayTravelAlone = keys.others.isEmpty && CallBaggage.current() == nil
-        guard mayTravelAlone, let (shard, group) = state.withLock({ takeIdleLane(for: slot, &$0) }) else {
-            return try await submit(call, keys, by: deadline, isAwaited: true)
-        }
-        return try await sendAlone(call, of: slot, to: shard, through: group, by: deadline)
-    }
-
-    /// Gives the lane of a slot to one call; nil if the call has to wait, or the lane has no group.
-    private func takeIdleLane(for slot: Int, _ state: inout State) -> (Int, Group<DynamicActor>)? {
-        guard !state.owners.isEmpty, state.hasRoom, !state.hasGate(at: slot) else { return nil }
-        let shard = Int(state.owners[slot])
-        guard shard < state.lanes.count, !state.lanes[shard].isSending, let group = state.lanes[shard].group else {
-            return nil
-        }
-        state.lanes[shard].isSending = true
-        state.passed[slot] += 1
-        return (shard, group)
-    }
-
-    /// Sends the call that has taken a lane, and gives the lane back. The function leaves the caller's actor, so that other work of
-    /// that actor cannot hold up the lane.
-    @concurrent
-    private func sendAlone(
-        _ call: EncodedCall, of slot: Int, to shard: Int, through group: Group<DynamicActor>, by deadline: Int64
-    ) async throws -> PendingReply {
-        defer {
-            change { state in
-                state.lanes[shard].isSending = false
-                leave(slot, &state)
-                if !state.lanes[shard].waiting.isEmpty || !state.lanes[shard].fetched.isEmpty { wake(shard, &state) }
-            }
-        }
-        let reply = try await group.ending(by: deadline).reply(toUpdate: call)
-        guard let failure = reply.failure else { return reply }
-        // The shard may have redirected or postponed the call, which goes on as if it had been a batch.
-        let routed = Routed(call, slot: slot, slots: [], deadline: deadline, isAwaited: true)
-        state.withLock { state in
-            setAlarm(by: deadline, &state)
-            state.calls += 1
-            state.bytes += call.arguments.count
-            state.passed[slot] += 1
-            state.lanes[shard].sent = [routed]
-        }
-        note(
-            [ReplyOutcome(error: Self.error(forCallsAfter: failure, at: shard)).portable(in: links.referenceScope)],
-            from: shard)
-        return routed.reply
-    }
-
     // MARK: - Batches
 
     /// Sends the batches of a lane, one after the other, until the lane is empty.
-    private func sendAll(to shard: Int, through group: Group<DynamicActor>?) async {
+    private func sendAll(to shard: Int, isOpen: Bool) async {
         while true {
             // Until the shard is open, the calls count as unsent.
             var failure: (any Error)?
             do {
-                if group == nil, let opened = try await links.open(shard) {
+                if !isOpen, let channel = try await links.open(shard) {
+                    let direct = DirectCalls(channel, toShard: shard, of: self)
                     // A new task goes on, on the group's poller.
                     return change { state in
-                        state.lanes[shard].group = opened
-                        state.woken.append((shard, opened))
+                        state.lanes[shard].direct = direct
+                        state.woken.append((shard, direct))
                     }
                 }
             } catch {
@@ -386,7 +462,7 @@ final class ShardRouter: Sendable {
                     // The task is detached, so nothing cancels the pause.
                     try? await sleep(for: pause)
                 }
-                outcomes = await send(calls, forgetting: fetched, to: shard, through: group)
+                outcomes = await send(calls, forgetting: fetched, to: shard)
             }
             note(outcomes, from: shard)
         }
@@ -422,18 +498,13 @@ final class ShardRouter: Sendable {
     }
 
     /// Sends a batch, and returns an outcome for each call. If one call may have failed the batch, each call is sent alone.
-    private func send(
-        _ calls: [Routed], forgetting tickets: [Int64], to shard: Int, through group: Group<DynamicActor>?
-    ) async -> [ReplyOutcome] {
+    private func send(_ calls: [Routed], forgetting tickets: [Int64], to shard: Int) async -> [ReplyOutcome] {
         do {
             var list = CallList()
             for routed in calls { list.append(routed.call) }
             if !tickets.isEmpty { list.append(try ShardMethod.forget.call(tickets)) }
             let deadline = calls.lazy.map(\.deadline).max() ?? Self.backgroundTimeout.deadline
-            var outcomes =
-                if let group { try await group.ending(by: deadline).run(list) } else {
-                    try await links.run(list, at: shard, by: deadline)
-                }
+            var outcomes = try await links.run(list, at: shard, by: deadline)
             if !tickets.isEmpty { outcomes.removeLast() }
             for index in outcomes.indices where outcomes[index].error != nil {
                 outcomes[index] = outcomes[index].portable(in: links.referenceScope)
@@ -444,7 +515,7 @@ final class ShardRouter: Sendable {
         {
             var outcomes: [ReplyOutcome] = []
             for routed in calls {
-                outcomes += await send([routed], forgetting: outcomes.isEmpty ? tickets : [], to: shard, through: group)
+                outcomes += await send([routed], forgetting: outcomes.isEmpty ? tickets : [], to: shard)
             }
             return outcomes
         } catch {
@@ -469,7 +540,7 @@ final class ShardRouter: Sendable {
 
     /// Answers, postpones or redirects each call of the batch that a shard has answered.
     private func note(_ outcomes: [ReplyOutcome], from shard: Int) {
-        let (finished, startsPolling) = change { state in
+        let (finished, hasPostponed) = change { state in
             var finished = [(routed: Routed, outcome: ReplyOutcome)]()
             var moved = [Routed]()
             finished.reserveCapacity(outcomes.count)
@@ -491,15 +562,18 @@ final class ShardRouter: Sendable {
                 for routed in moved + exchange(&state.lanes[shard].waiting, with: []) { enqueue(routed, &state) }
             }
             for (routed, _) in finished { finish(routed, &state) }
-            let needsPolling = !state.lanes[shard].postponed.isEmpty && !state.lanes[shard].isPolling
-            if needsPolling { state.lanes[shard].isPolling = true }
-            return (finished, needsPolling)
+            return (finished, !state.lanes[shard].postponed.isEmpty)
         }
         for (routed, outcome) in finished { routed.reply.answer(with: outcome) }
-        if startsPolling { Task.detached { await self.pollAll(at: shard) } }
+        if hasPostponed { beginPolling(at: shard) }
     }
 
     // MARK: - Postponed calls
+
+    private func beginPolling(at shard: Int) {
+        guard state.withLock({ !exchange(&$0.lanes[shard].isPolling, with: true) }) else { return }
+        Task.detached { await self.pollAll(at: shard) }
+    }
 
     /// Asks a shard for the outcomes of tickets, sooner after an answer that had some, until none is left.
     private func pollAll(at shard: Int) async {
@@ -600,7 +674,7 @@ final class ShardRouter: Sendable {
             for lane in state.lanes {
                 for routed in lane.sent { visit(routed, isSent: true, grace: Self.sentCallGrace) }
                 for (_, routed) in lane.postponed.sorted(by: { $0.key < $1.key }) { visit(routed, isSent: true) }
-                for routed in lane.waiting { visit(routed, isSent: false) }
+                for routed in lane.waiting + lane.refused { visit(routed, isSent: false) }
             }
             for (_, gate) in state.gates.sorted(by: { $0.key < $1.key }) {
                 for routed in gate.calls where routed.slots.isEmpty || routed.closedGates > 0 {

@@ -116,14 +116,14 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     public nonisolated(nonsending) func update<Result: Codable & Sendable>(
         _ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> Result {
-        try await router.run(EncodedCall(method, arguments), keys, by: coarseDeadline(after: timeout)).value()
+        try await router.begin(keys, method, by: coarseDeadline(after: timeout), isAwaited: true, arguments).value()
     }
 
     /// Runs an update that has no result.
     public nonisolated(nonsending) func update(
         _ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws {
-        try await router.run(EncodedCall(method, arguments), keys, by: coarseDeadline(after: timeout)).value(
+        try await router.begin(keys, method, by: coarseDeadline(after: timeout), isAwaited: true, arguments).value(
             as: Void.self)
     }
 
@@ -139,9 +139,9 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     nonisolated(nonsending) func submit(
         _ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> PendingReply {
-        // A task that only begins calls never suspends, and would keep its thread from the router's tasks.
+        // A task that only begins calls never suspends, and would keep its thread from other tasks.
         if CallerTurn.isOver(lookingOneIn: 32) { await Task.yield() }
-        return try await router.submit(EncodedCall(method, arguments), keys, by: coarseDeadline(after: timeout))
+        return try await router.begin(keys, method, by: coarseDeadline(after: timeout), arguments)
     }
 
     /// Runs a query in the shard of its keys. If these are in several shards, the query gets copies of the other entries. Only after

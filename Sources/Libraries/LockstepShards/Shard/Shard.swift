@@ -30,6 +30,8 @@ public final class Shard {
         var leaving: Range<Int>?
         /// The ticket of the last transaction that this shard has accepted from a task.
         var lastTicket: Int64 = 0
+        /// The generation in which pipelined calls run. The first refusal of such a call ends its generation.
+        var generation: UInt16 = 0
         /// The split calls whose slots have not all answered, by ticket; nil if there is none.
         var prepareRounds: [Int64: PrepareRound]?
         /// The pieces of a ``LargeEntry`` that have arrived, by their source; nil if there is none.
@@ -169,7 +171,11 @@ public final class Shard {
             try state.endedClients?.check(actor.actorSystem.context.client, in: actor.id.group)
             // Only the method's own use of the context can show in its result.
             if isQuery { actor.actorSystem.wasContextRead = false }
-            if try mayRun(keys, isQuery: isQuery) { return true }
+            let isFree = try mayRun(keys, isQuery: isQuery)
+            if !isQuery, mode == .delivery, let generation = actor.actorSystem.generation {
+                try admit(generation, isFree: isFree, call.call, keys)
+            }
+            if isFree { return true }
             let update = update(of: actor)
             defer { update?.endStep() }
             call.fail(try update?.accept(call.call, keys.sorted) ?? Redirection.busy)
@@ -177,6 +183,16 @@ public final class Shard {
             call.fail(error)
         }
         return false
+    }
+
+    /// Throws unless a pipelined call may run now. The caller has sent its later calls already, so a refusal must refuse those too.
+    private func admit(_ generation: UInt16, isFree: Bool, _ call: @autoclosure () -> EncodedCall, _ keys: NamedKeys)
+        throws(Redirection)
+    {
+        let isCurrent = generation == state.generation || tuning.injectedBug == .noGeneration
+        if isCurrent, isFree { return }
+        if isCurrent { state.generation &+= 1 }
+        throw .refused(generation: state.generation, call(), keys: keys.inOrder)
     }
 
     private func mayRun(_ keys: NamedKeys, isQuery: Bool) throws -> Bool {

@@ -18,6 +18,8 @@ package enum ShardBug: String, CaseIterable, Sendable {
     case backToLender = "back-to-lender"
     /// A pipelined call does not wait for an earlier call that names the same slot among others.
     case pipeline
+    /// A pipelined call runs although the shard has refused an earlier call of its generation.
+    case noGeneration = "no-generation"
     /// A new release does not migrate the entries that it receives.
     case noMigration = "no-migration"
     /// A new release sends migrated entries while members of the old release remain.

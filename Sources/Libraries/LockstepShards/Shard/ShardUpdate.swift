@@ -159,7 +159,8 @@ struct ShardUpdate {
         let former = shard.state
         shard.state = Shard.State(
             epoch: epoch, pointers: layout, awaitingLevel: former.awaitingLevel, received: [ShardMessage.map: 1],
-            lastTicket: former.lastTicket, unreadable: former.unreadable, conflicting: former.conflicting)
+            lastTicket: former.lastTicket, generation: former.generation, unreadable: former.unreadable,
+            conflicting: former.conflicting)
         visit(KeyedMapVisit(.remove, slots: RangeSet(Slot.all).subtracting(layout.slots(of: index)).ranges))
         shard.moveWork = MoveWork()
         shard.work.timers.renewAlarms()

@@ -1,21 +1,9 @@
-// Calls that return their answered reply. `LockstepShards` can then tell a method's error from a result that cannot be decoded.
+// Calls that return their reply. `LockstepShards` can then tell a method's error from a result that cannot be decoded.
 extension Group {
     /// Creates a handle for the group of a member's handle of any type; nil for the handle of a client or of the past.
     package init?<Other>(ofMember other: Group<Other>) {
         guard case .member = other.way else { return nil }
         self.init(other.way, other.consistency)
-    }
-
-    /// Runs an update of a member, and returns its answered reply.
-    ///
-    /// - Throws: The reason why the update was not sent.
-    package nonisolated(nonsending) func reply(toUpdate call: EncodedCall) async throws -> PendingReply {
-        let attempt = try channel.trySend(call.method, isAwaited: true, within: timeout) {
-            $0.add(encodedBytes: call.arguments)
-        }
-        let reply = try await attempt.reply()
-        if !reply.isAnswered { await reply.wait() }
-        return reply
     }
 
     /// Runs a query of a member, and returns its answered reply. Returns nil, and runs nothing, for any other handle.
@@ -29,6 +17,25 @@ extension Group {
         let reply = try channel.ask(method, consistency, within: timeout, arguments)
         channel.queue.turnIfOnPoller(until: reply)
         if !reply.isAnswered { await reply.wait() }
+        return reply
+    }
+}
+
+extension CallChannel {
+    /// The executor of the group's poller.
+    package var executor: any TaskExecutor { registry.pollers.executor(of: queue.poller) }
+
+    /// True if this node's updates go into a ring of its own, and not through another member.
+    package var sendsItself: Bool { !current.forwarding.isInUse }
+
+    /// Runs an update, and returns its answered reply.
+    ///
+    /// - Throws: The reason why the update was not sent.
+    package nonisolated(nonsending) func reply(
+        toUpdate method: UInt32, by deadline: Int64, _ arguments: (inout CallArguments) throws -> Void
+    ) async throws -> PendingReply {
+        let reply = try await trySend(method, isAwaited: true, within: max(0, deadline - now()), arguments).reply()
+        if !reply.isAnswered { await reply.wait() } else if CallerTurn.isOver(lookingOneIn: 8) { await Task.yield() }
         return reply
     }
 }

@@ -63,12 +63,10 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     }
 
     /// The group's channel on this member; nil if the handle has no channel, which is the only error of `channel`.
-    var memberChannel: CallChannel? { try? channel }
+    package var memberChannel: CallChannel? { try? channel }
 
     /// The executor of the group's poller; nil in a client.
-    package var executor: (any TaskExecutor)? {
-        memberChannel.map { $0.registry.pollers.executor(of: $0.queue.poller) }
-    }
+    package var executor: (any TaskExecutor)? { memberChannel?.executor }
 
     /// The node's logger; nil in a client.
     public var logger: Logger? { memberChannel?.registry.logger }

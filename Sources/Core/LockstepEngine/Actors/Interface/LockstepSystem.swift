@@ -69,6 +69,7 @@ public final class LockstepSystem: DistributedActorSystem {
         var lastChanges = ChangeFeed.LastChanges()
         var phase = Phase.outside
         var origin = CallOrigin.task
+        var generation: UInt16?
         var protocolMethods: Set<UInt32> = []
         var skipError: LockstepError?
         var isReplaying = false
@@ -269,6 +270,9 @@ public final class LockstepSystem: DistributedActorSystem {
         get { running.value.origin }
         set { running.value.origin = newValue }
     }
+
+    /// The ``CallHeader/generation`` of the running update.
+    package var generation: UInt16? { running.value.generation }
 
     /// The methods by which a shard talks to other shards. They run even in a skipped update, because other shards count on them.
     package var protocolMethods: Set<UInt32> {
@@ -642,6 +646,7 @@ public final class LockstepSystem: DistributedActorSystem {
 
     func begin(_ header: CallHeader, position: UInt64, from place: Int) {
         running.value.context.begin(stamp: header.stamp, position: position, callerPlace: place)
+        running.value.generation = header.generation
         running.value.leftCount = 0
         running.value.phase = .update
         enterScope()

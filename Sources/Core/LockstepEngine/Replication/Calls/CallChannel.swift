@@ -141,6 +141,33 @@ package final class CallChannel: Sendable {
         }
     }
 
+    /// Puts a pipelined call by key into this node's ring, and returns its reply. Returns nil if the call needs parts, or if the ring has no
+    /// room and the caller must not wait.
+    ///
+    /// - Throws: The reason why the update was not sent. The interceptor then sees nothing.
+    package nonisolated(nonsending) func begin(
+        _ method: UInt32, in generation: UInt16, by deadline: Int64, interceptor: any ReplyInterceptor, mayWait: Bool,
+        _ arguments: (inout CallArguments) throws -> Void
+    ) async throws -> PendingReply? {
+        let queue = current.queue
+        var caller = SendQueue.Caller.pipelining(deadline: deadline)
+        caller.interceptor = interceptor
+        var unsent: CallArguments?
+        let reply = try withUnsafeTemporaryAllocation(byteCount: Self.scratchSize, alignment: 8) {
+            scratch -> PendingReply? in
+            var call = CallArguments(lent: scratch)
+            call.begin(CallHeader(method: method, generation: generation, stamp: clock.nanoseconds))
+            try call.addAll(arguments, within: valueLimit)
+            if loggedArguments.isNeeded { try checkBeforeLogging(call) }
+            guard call.byteCount <= queue.payloadMax, !queue.throttle.isClosed else { return nil }
+            if let reply = try queue.trySend(call, for: caller) { return reply }
+            if mayWait { unsent = call.kept }
+            return nil
+        }
+        guard let unsent else { return reply }
+        return try await queue.send(unsent, for: caller)
+    }
+
     /// Sends an update as soon as that is possible, through this node's ring or through another member.
     private nonisolated(nonsending) func send(_ call: CallArguments, for caller: SendQueue.Caller) async throws
         -> PendingReply

@@ -6,8 +6,8 @@ import LockstepProtocol
 /// | --- | --- |
 /// | 0–3 | the number of the method; 0 where none is called |
 /// | 4 | the version of this layout, 1 |
-/// | 5 | the ``Kind`` |
-/// | 6–7 | the size of the baggage, which follows the header |
+/// | 5 | the ``Kind``; its highest bit is set if the call has a generation |
+/// | 6–7 | the size of the baggage, which follows the header; or the generation, in a call without baggage |
 /// | 8–15 | the sender's ``ClusterClock``, in nanoseconds since the beginning of 1970; in an answer, the number of the question |
 ///
 /// Numbers are little-endian. The baggage follows: a map of strings for a call, the origin for a forwarded call, the
@@ -18,11 +18,14 @@ package struct CallHeader {
     static let size = 16
     private static let version: UInt8 = 1
     private static let questionSize = 8
+    private static let generationFlag: UInt8 = 0x80
 
     let kind: Kind
     let method: UInt32
     let baggageSize: Int
     private let stampOrQuestion: Int64
+    /// The generation of a shard in which a pipelined call by key may run; nil for any other message.
+    private(set) var generation: UInt16?
 
     /// The kind of a message.
     package enum Kind: UInt8 {
@@ -94,6 +97,12 @@ package struct CallHeader {
         self.init(kind, method: method, baggageSize: baggageSize, stampOrQuestion: stamp)
     }
 
+    /// Creates the header of a pipelined call by key.
+    init(method: UInt32, generation: UInt16, stamp: Int64) {
+        self.init(.call, method: method, baggageSize: 0, stampOrQuestion: stamp)
+        self.generation = generation
+    }
+
     /// The header of an answer.
     init(answering question: UInt64, method: UInt32) {
         self.init(.answer, method: method, baggageSize: 0, stampOrQuestion: Int64(bitPattern: question))
@@ -104,12 +113,17 @@ package struct CallHeader {
     init?(_ payload: UnsafeRawBufferPointer) {
         guard payload.count >= Self.size else { return nil }
         let word = UInt64(littleEndian: payload.loadUnaligned(as: UInt64.self))
+        let kindAndFlag = UInt8(truncatingIfNeeded: word >> 40)
         guard UInt8(truncatingIfNeeded: word >> 32) == Self.version,
-            let kind = Kind(rawValue: UInt8(truncatingIfNeeded: word >> 40))
+            let kind = Kind(rawValue: kindAndFlag & ~Self.generationFlag)
         else { return nil }
+        let hasGeneration = kindAndFlag & Self.generationFlag != 0
+        let sizeOrGeneration = UInt16(truncatingIfNeeded: word >> 48)
         let stamp = Int64(littleEndian: payload.loadUnaligned(fromByteOffset: 8, as: Int64.self))
         self.init(
-            kind, method: UInt32(truncatingIfNeeded: word), baggageSize: Int(word >> 48), stampOrQuestion: stamp)
+            kind, method: UInt32(truncatingIfNeeded: word), baggageSize: hasGeneration ? 0 : Int(sizeOrGeneration),
+            stampOrQuestion: stamp)
+        if hasGeneration { generation = sizeOrGeneration }
         guard payload.count >= argumentsOffset else { return nil }
     }
 
@@ -132,8 +146,10 @@ package struct CallHeader {
     }
 
     func write(to writer: inout WireWriter) {
-        let layout = UInt64(kind.rawValue) << 8 | UInt64(Self.version)
-        writer.writeFixed(UInt64(baggageSize) << 48 | layout << 32 | UInt64(method))
+        let kindAndFlag = generation == nil ? kind.rawValue : kind.rawValue | Self.generationFlag
+        let layout = UInt64(kindAndFlag) << 8 | UInt64(Self.version)
+        let sizeOrGeneration = generation.map(UInt64.init) ?? UInt64(baggageSize)
+        writer.writeFixed(sizeOrGeneration << 48 | layout << 32 | UInt64(method))
         writer.writeFixed(stampOrQuestion)
     }
 

@@ -52,6 +52,7 @@ package final class SendQueue: Sendable {
 
         fileprivate let interest: Interest
         let deadline: Int64
+        var interceptor: (any ReplyInterceptor)?
 
         /// A sender that waits for no outcome, and for room as long as that takes.
         static var none: Caller { posting(deadline: .max) }
@@ -125,6 +126,7 @@ package final class SendQueue: Sendable {
             // oldest.
             let reply = PendingReply.reusing(caller.interest == .now ? spare.popLast() : spare.popFirst())
             reply.deadline = caller.deadline
+            if let interceptor = caller.interceptor { reply.intercept(with: interceptor) }
             sampler.offer(reply)
             return reply
         }

@@ -1,0 +1,68 @@
+import Synchronization
+
+/// The pipelined calls that this node has put straight into the ring of one shard, and that have no answer yet.
+///
+/// Each call carries the shard's generation. The shard runs a call at once, or refuses it together with all later calls of that
+/// generation. After a refusal the calls drain: no further call is begun until all have an answer, and the router then sends the refused
+/// calls first. `docs/internals/models/shards/direct.pml` checks these rules.
+///
+/// The router's lock guards the beginning of a call and of a drain. A call ends without that lock, so a poller never waits for a caller.
+final class DirectCalls: ReplyInterceptor {
+    let channel: CallChannel
+    private let shard: Int
+    private weak let router: ShardRouter?
+    private let inFlight = Atomic<Int>(0)
+    private let drains = Atomic<Bool>(false)
+
+    init(_ channel: CallChannel, toShard shard: Int, of router: ShardRouter) {
+        self.channel = channel
+        self.shard = shard
+        self.router = router
+    }
+
+    /// The executor of the shard's poller.
+    var executor: any TaskExecutor { channel.executor }
+
+    /// True from a call of ``drain()`` that has returned false until a call that returns true.
+    var isDraining: Bool { drains.load(ordering: .sequentiallyConsistent) }
+
+    /// True if no call is in flight, and no refused call waits for the end of a drain.
+    var isIdle: Bool { inFlight.load(ordering: .sequentiallyConsistent) == 0 && !isDraining }
+
+    /// Counts a call, for which ``begin(_:in:by:mayWait:_:)`` must follow.
+    func noteBegun() { inFlight.add(1, ordering: .relaxed) }
+
+    /// Returns true if no call is in flight. Otherwise the end of the last call tells the router.
+    func drain() -> Bool {
+        drains.store(true, ordering: .sequentiallyConsistent)
+        guard inFlight.load(ordering: .sequentiallyConsistent) == 0 else { return false }
+        drains.store(false, ordering: .sequentiallyConsistent)
+        return true
+    }
+
+    /// Sends a counted call, and returns its reply; nil if the call was not sent, and has to be routed.
+    nonisolated(nonsending) func begin(
+        _ method: UInt32, in generation: UInt16, by deadline: Int64, mayWait: Bool,
+        _ arguments: (inout CallArguments) throws -> Void
+    ) async -> PendingReply? {
+        // The routed call meets the same error, unless another member can take it.
+        let reply = try? await channel.begin(
+            method, in: generation, by: deadline, interceptor: self, mayWait: mayWait, arguments)
+        if reply == nil { noteEnded() }
+        return reply
+    }
+
+    func noteSuccess() { noteEnded() }
+
+    func intercept(_ failure: any Error, of reply: PendingReply) {
+        // A node keeps the routers of its actors until it has left.
+        guard let router else { return reply.fail(failure) }
+        router.note(failure, of: reply, at: shard)
+        noteEnded()
+    }
+
+    private func noteEnded() {
+        guard inFlight.subtract(1, ordering: .sequentiallyConsistent).newValue == 0, isDraining else { return }
+        router?.noteDrained(shard)
+    }
+}
