@@ -1,6 +1,6 @@
 import Synchronization
 
-/// The pipelined calls that this node has put straight into the ring of one shard, and that have no answer yet.
+/// The calls that this node has put straight into the ring of one shard, and that have no answer yet.
 ///
 /// Each call carries the shard's generation. The shard runs a call at once, or refuses it together with all later calls of that
 /// generation. After a refusal the calls drain: no further call is begun until all have an answer, and the router then sends the refused
@@ -23,18 +23,25 @@ final class DirectCalls: ReplyInterceptor {
     /// The executor of the shard's poller.
     var executor: any TaskExecutor { channel.executor }
 
-    /// True from a call of ``drain()`` that has returned false until a call that returns true.
+    /// True while no call may begin, because the router waits for the calls in flight.
     var isDraining: Bool { drains.load(ordering: .sequentiallyConsistent) }
 
     /// True if no call is in flight, and no refused call waits for the end of a drain.
     var isIdle: Bool { inFlight.load(ordering: .sequentiallyConsistent) == 0 && !isDraining }
 
-    /// Counts a call, for which ``begin(_:in:by:mayWait:_:)`` must follow.
+    /// Counts a call, for which ``begin(_:in:by:isAwaited:mayWait:_:)`` must follow.
     func noteBegun() { inFlight.add(1, ordering: .relaxed) }
 
-    /// Returns true if no call is in flight. Otherwise the end of the last call tells the router.
+    /// Returns true if no call is in flight. Otherwise the calls drain, and the end of the last call tells the router.
     func drain() -> Bool {
-        drains.store(true, ordering: .sequentiallyConsistent)
+        guard !isIdle else { return true }
+        guard !drains.exchange(true, ordering: .sequentiallyConsistent) else { return false }
+        // The last call may have ended before it could see the flag.
+        return endDrain()
+    }
+
+    /// Lets calls begin again, and returns true, unless a call is still in flight.
+    func endDrain() -> Bool {
         guard inFlight.load(ordering: .sequentiallyConsistent) == 0 else { return false }
         drains.store(false, ordering: .sequentiallyConsistent)
         return true
@@ -42,12 +49,12 @@ final class DirectCalls: ReplyInterceptor {
 
     /// Sends a counted call, and returns its reply; nil if the call was not sent, and has to be routed.
     nonisolated(nonsending) func begin(
-        _ method: UInt32, in generation: UInt16, by deadline: Int64, mayWait: Bool,
+        _ method: UInt32, in generation: UInt16, by deadline: Int64, isAwaited: Bool, mayWait: Bool,
         _ arguments: (inout CallArguments) throws -> Void
     ) async -> PendingReply? {
         // The routed call meets the same error, unless another member can take it.
         let reply = try? await channel.begin(
-            method, in: generation, by: deadline, interceptor: self, mayWait: mayWait, arguments)
+            method, in: generation, by: deadline, interceptor: self, isAwaited: isAwaited, mayWait: mayWait, arguments)
         if reply == nil { noteEnded() }
         return reply
     }

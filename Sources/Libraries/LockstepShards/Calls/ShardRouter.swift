@@ -104,16 +104,16 @@ final class ShardRouter: Sendable {
         case taken
         /// The router does not know the shards of the slots yet.
         case needsLayout
-        /// The router has too many calls, or earlier calls are still in a ring. The reply comes when that may have changed.
+        /// The router has too many calls. The reply comes when there is room again.
         case needsRoom(PendingReply)
     }
 
-    /// The way in which a call goes straight into a shard's ring.
-    private enum DirectWay {
-        /// No earlier call can be refused, and the caller makes no later call before the outcome. So the call needs no generation.
-        case alone(shard: Int, DirectCalls)
-        /// The call is counted as in flight. `followsOthers` is true if earlier calls are in flight too.
-        case inPipeline(DirectCalls, generation: UInt16, followsOthers: Bool)
+    /// The place of a call that is counted as a direct call.
+    private struct DirectPlace {
+        let calls: DirectCalls
+        let generation: UInt16
+        /// True if earlier direct calls are in flight too.
+        let followsOthers: Bool
     }
 
     private struct State {
@@ -123,13 +123,16 @@ final class ShardRouter: Sendable {
         var passed: [Int32] = []
         var gates: [Int: Gate] = [:]
         var lanes: [Lane] = []
+        /// The routed calls that wait for direct calls, any of which may still be refused; and the slots that they name.
+        var held: [Routed] = []
+        var heldSlots: Set<Int> = []
         /// The time until which each shard needs no probe.
         var servesUntil: [Int: Int64] = [:]
         /// The number of calls without an outcome.
         var calls = 0
         /// The size of the arguments of the calls without an outcome.
         var bytes = 0
-        /// The reply that callers wait for until they may try to submit again; nil if no caller waits.
+        /// The reply that callers wait for until there is room for more calls; nil if no caller waits.
         var room: PendingReply?
         /// The alarm stays set when the last call ends, because setting it starts a task.
         var alarm = DeadlineAlarm()
@@ -141,7 +144,9 @@ final class ShardRouter: Sendable {
         func hasGate(at slot: Int) -> Bool { !gates.isEmpty && gates[slot] != nil }
 
         /// Returns true if a routed call that names a slot has no outcome yet.
-        func routes(_ slot: Int) -> Bool { passed[slot] > 0 || hasGate(at: slot) }
+        func routes(_ slot: Int) -> Bool {
+            passed[slot] > 0 || hasGate(at: slot) || !heldSlots.isEmpty && heldSlots.contains(slot)
+        }
 
         func direct(of slot: Int) -> DirectCalls? {
             let shard = Int(owners[slot])
@@ -192,25 +197,18 @@ final class ShardRouter: Sendable {
         try keys.check()
         try Task.checkCancellation()
         // A batch has no tracing context, and a method must not see one only at times.
-        let way = CallBaggage.current() == nil ? state.withLock({ directWay(for: keys, isAwaited, &$0) }) : nil
-        switch way {
-        case .alone(let shard, let direct):
-            let reply = try await direct.channel.reply(toUpdate: method, by: deadline, arguments)
-            guard let failure = reply.failure else { return reply }
-            if let answer = try answer(
-                after: failure, of: EncodedCall(method, arguments), keys, at: shard, by: deadline)
-            {
-                return answer
-            }
-        case .inPipeline(let direct, let generation, let followsOthers):
-            let reply = await direct.begin(method, in: generation, by: deadline, mayWait: followsOthers, arguments)
-            if let reply { return reply }
-        case nil: break
+        if CallBaggage.current() == nil, let place = state.withLock({ takeDirectPlace(for: keys, &$0) }),
+            let reply = await place.calls.begin(
+                method, in: place.generation, by: deadline, isAwaited: isAwaited, mayWait: place.followsOthers,
+                arguments)
+        {
+            return reply
         }
         return try await submit(EncodedCall(method, arguments), keys, by: deadline, isAwaited: isAwaited)
     }
 
-    private func directWay(for keys: NamedKeys, _ isAwaited: Bool, _ state: inout State) -> DirectWay? {
+    /// Counts a direct call; nil if the call has to be routed.
+    private func takeDirectPlace(for keys: NamedKeys, _ state: inout State) -> DirectPlace? {
         guard !state.owners.isEmpty, keys.first != nil else { return nil }
         let slot = keys.firstSlot
         let shard = state.owners[slot]
@@ -218,35 +216,13 @@ final class ShardRouter: Sendable {
             keys.allSlotsSatisfy({ state.owners[$0] == shard && !state.routes($0) })
         else { return nil }
         let followsOthers = !direct.isIdle
-        if isAwaited, !followsOthers { return .alone(shard: Int(shard), direct) }
-        // A pipeline that mixes both ways would wait for its direct calls before each routed call.
+        // A load that mixes both ways would wait for its direct calls before each routed call.
         guard followsOthers || state.calls == 0 else { return nil }
         direct.noteBegun()
-        return .inPipeline(direct, generation: state.lanes[Int(shard)].generation, followsOthers: followsOthers)
+        return DirectPlace(calls: direct, generation: state.lanes[Int(shard)].generation, followsOthers: followsOthers)
     }
 
-    /// Returns the reply for an awaited direct call that has failed or was postponed; nil if its slot has moved.
-    private func answer(
-        after failure: any Error, of call: EncodedCall, _ keys: NamedKeys, at shard: Int, by deadline: Int64
-    ) -> PendingReply? {
-        let routed = Routed(call, keys, hasGates: false, deadline: deadline, isAwaited: true)
-        switch failure as? Redirection {
-        case .moved(let owner) where (0..<ShardMap.shardsMax).contains(owner):
-            note(routed.slot, movedTo: owner)
-            return nil
-        case .postponed(let ticket):
-            routed.hasLeftGates = true
-            change { state in
-                count(routed, &state)
-                state.lanes[shard].postponed[ticket] = routed
-            }
-            beginPolling(at: shard)
-        default: routed.reply.answer(with: outcome(after: failure, at: shard))
-        }
-        return routed.reply
-    }
-
-    /// Answers a pipelined direct call that has failed, or keeps it for a batch if the shard has refused it.
+    /// Answers a direct call that has failed, or keeps it for a batch if the shard has refused it.
     func note(_ failure: any Error, of reply: PendingReply, at shard: Int) {
         guard case .refused(let generation, let call, let keys)? = failure as? Redirection else {
             return reply.answer(with: outcome(after: failure, at: shard))
@@ -258,25 +234,36 @@ final class ShardRouter: Sendable {
             setAlarm(by: routed.deadline, &state)
             state.lanes[shard].generation = generation
             state.lanes[shard].refused.append(routed)
-            _ = drain(shard, &state)
+            let isDrained = state.lanes[shard].direct?.drain()
+            assert(isDrained == false, "a refused call is in flight until its refusal is noted")
         }
     }
 
-    /// Continues after the last direct call of a draining shard has ended.
+    /// Routes the refused calls of a shard whose last direct call has ended, and then the calls that were held.
     func noteDrained(_ shard: Int) {
-        change { state in if state.lanes[shard].direct?.isDraining == true { _ = drain(shard, &state) } }
+        change { state in
+            guard state.lanes[shard].direct?.endDrain() == true else { return }
+            for routed in exchange(&state.lanes[shard].refused, with: []) {
+                count(routed, &state)
+                add(routed, &state)
+            }
+            state.heldSlots = []
+            for routed in exchange(&state.held, with: []) { addOrHold(routed, &state) }
+        }
     }
 
-    /// Stops the direct calls of a shard. Returns true if none is in flight: the refused calls are then routed, before any later call.
-    private func drain(_ shard: Int, _ state: inout State) -> Bool {
-        guard shard < state.lanes.count, let direct = state.lanes[shard].direct, !direct.isIdle else { return true }
-        guard direct.drain() else { return false }
-        for routed in exchange(&state.lanes[shard].refused, with: []) {
-            count(routed, &state)
-            add(routed, &state)
-        }
-        state.room.take()?.succeed(())
-        return true
+    /// Routes a call, unless an earlier call that names one of its slots may still come back from a ring.
+    private func addOrHold(_ routed: Routed, _ state: inout State) {
+        var mayGo = mayRoute(routed.slot, &state)
+        for slot in routed.slots.dropFirst() where !mayRoute(slot, &state) { mayGo = false }
+        guard !mayGo else { return add(routed, &state) }
+        state.held.append(routed)
+        state.heldSlots.insert(routed.slot)
+        state.heldSlots.formUnion(routed.slots)
+    }
+
+    private func mayRoute(_ slot: Int, _ state: inout State) -> Bool {
+        state.direct(of: slot)?.drain() != false && (state.heldSlots.isEmpty || !state.heldSlots.contains(slot))
     }
 
     private func outcome(after failure: any Error, at shard: Int) -> ReplyOutcome {
@@ -333,20 +320,17 @@ final class ShardRouter: Sendable {
     private func admit(_ routed: Routed, _ state: inout State) -> Admission {
         guard !state.owners.isEmpty else { return .needsLayout }
         setAlarm(by: routed.deadline, &state)
-        var isDrained = drain(Int(state.owners[routed.slot]), &state)
-        for slot in routed.slots where !drain(Int(state.owners[slot]), &state) { isDrained = false }
-        guard isDrained, state.hasRoom else {
+        guard state.hasRoom else {
             let room = state.room ?? PendingReply(onCancel: .waitsOn)
             state.room = room
             return .needsRoom(room)
         }
         count(routed, &state)
-        add(routed, &state)
+        addOrHold(routed, &state)
         return .taken
     }
 
     private func count(_ routed: Routed, _ state: inout State) {
-        setAlarm(by: routed.deadline, &state)
         state.calls += 1
         state.bytes += routed.call.arguments.count
     }
@@ -540,7 +524,7 @@ final class ShardRouter: Sendable {
 
     /// Answers, postpones or redirects each call of the batch that a shard has answered.
     private func note(_ outcomes: [ReplyOutcome], from shard: Int) {
-        let (finished, hasPostponed) = change { state in
+        let (finished, startsPolling) = change { state in
             var finished = [(routed: Routed, outcome: ReplyOutcome)]()
             var moved = [Routed]()
             finished.reserveCapacity(outcomes.count)
@@ -562,18 +546,15 @@ final class ShardRouter: Sendable {
                 for routed in moved + exchange(&state.lanes[shard].waiting, with: []) { enqueue(routed, &state) }
             }
             for (routed, _) in finished { finish(routed, &state) }
-            return (finished, !state.lanes[shard].postponed.isEmpty)
+            let needsPolling = !state.lanes[shard].postponed.isEmpty && !state.lanes[shard].isPolling
+            if needsPolling { state.lanes[shard].isPolling = true }
+            return (finished, needsPolling)
         }
         for (routed, outcome) in finished { routed.reply.answer(with: outcome) }
-        if hasPostponed { beginPolling(at: shard) }
+        if startsPolling { Task.detached { await self.pollAll(at: shard) } }
     }
 
     // MARK: - Postponed calls
-
-    private func beginPolling(at shard: Int) {
-        guard state.withLock({ !exchange(&$0.lanes[shard].isPolling, with: true) }) else { return }
-        Task.detached { await self.pollAll(at: shard) }
-    }
 
     /// Asks a shard for the outcomes of tickets, sooner after an answer that had some, until none is left.
     private func pollAll(at shard: Int) async {
@@ -676,6 +657,7 @@ final class ShardRouter: Sendable {
                 for (_, routed) in lane.postponed.sorted(by: { $0.key < $1.key }) { visit(routed, isSent: true) }
                 for routed in lane.waiting + lane.refused { visit(routed, isSent: false) }
             }
+            for routed in state.held { visit(routed, isSent: false) }
             for (_, gate) in state.gates.sorted(by: { $0.key < $1.key }) {
                 for routed in gate.calls where routed.slots.isEmpty || routed.closedGates > 0 {
                     visit(routed, isSent: false)

@@ -30,7 +30,7 @@ public final class Shard {
         var leaving: Range<Int>?
         /// The ticket of the last transaction that this shard has accepted from a task.
         var lastTicket: Int64 = 0
-        /// The generation in which pipelined calls run. The first refusal of such a call ends its generation.
+        /// The generation in which direct calls run. The first refusal of such a call ends its generation.
         var generation: UInt16 = 0
         /// The split calls whose slots have not all answered, by ticket; nil if there is none.
         var prepareRounds: [Int64: PrepareRound]?
@@ -185,7 +185,7 @@ public final class Shard {
         return false
     }
 
-    /// Throws unless a pipelined call may run now. The caller has sent its later calls already, so a refusal must refuse those too.
+    /// Throws unless a direct call may run now. The caller may have sent later calls, so a refusal must refuse those too.
     private func admit(_ generation: UInt16, isFree: Bool, _ call: @autoclosure () -> EncodedCall, _ keys: NamedKeys)
         throws(Redirection)
     {

@@ -18,7 +18,7 @@ package enum ShardBug: String, CaseIterable, Sendable {
     case backToLender = "back-to-lender"
     /// A pipelined call does not wait for an earlier call that names the same slot among others.
     case pipeline
-    /// A pipelined call runs although the shard has refused an earlier call of its generation.
+    /// A direct call runs although the shard has refused an earlier call of its generation.
     case noGeneration = "no-generation"
     /// A new release does not migrate the entries that it receives.
     case noMigration = "no-migration"

@@ -27,15 +27,4 @@ extension CallChannel {
 
     /// True if this node's updates go into a ring of its own, and not through another member.
     package var sendsItself: Bool { !current.forwarding.isInUse }
-
-    /// Runs an update, and returns its answered reply.
-    ///
-    /// - Throws: The reason why the update was not sent.
-    package nonisolated(nonsending) func reply(
-        toUpdate method: UInt32, by deadline: Int64, _ arguments: (inout CallArguments) throws -> Void
-    ) async throws -> PendingReply {
-        let reply = try await trySend(method, isAwaited: true, within: max(0, deadline - now()), arguments).reply()
-        if !reply.isAnswered { await reply.wait() } else if CallerTurn.isOver(lookingOneIn: 8) { await Task.yield() }
-        return reply
-    }
 }

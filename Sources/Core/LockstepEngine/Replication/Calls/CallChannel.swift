@@ -141,16 +141,16 @@ package final class CallChannel: Sendable {
         }
     }
 
-    /// Puts a pipelined call by key into this node's ring, and returns its reply. Returns nil if the call needs parts, or if the ring has no
+    /// Puts a call by key into this node's ring, and returns its reply. Returns nil if the call needs parts, or if the ring has no
     /// room and the caller must not wait.
     ///
     /// - Throws: The reason why the update was not sent. The interceptor then sees nothing.
     package nonisolated(nonsending) func begin(
-        _ method: UInt32, in generation: UInt16, by deadline: Int64, interceptor: any ReplyInterceptor, mayWait: Bool,
-        _ arguments: (inout CallArguments) throws -> Void
+        _ method: UInt32, in generation: UInt16, by deadline: Int64, interceptor: any ReplyInterceptor, isAwaited: Bool,
+        mayWait: Bool, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> PendingReply? {
         let queue = current.queue
-        var caller = SendQueue.Caller.pipelining(deadline: deadline)
+        var caller: SendQueue.Caller = isAwaited ? .awaiting(deadline: deadline) : .pipelining(deadline: deadline)
         caller.interceptor = interceptor
         var unsent: CallArguments?
         let reply = try withUnsafeTemporaryAllocation(byteCount: Self.scratchSize, alignment: 8) {

@@ -24,7 +24,7 @@ package struct CallHeader {
     let method: UInt32
     let baggageSize: Int
     private let stampOrQuestion: Int64
-    /// The generation of a shard in which a pipelined call by key may run; nil for any other message.
+    /// The generation of a shard in which a direct call by key may run; nil for any other message.
     private(set) var generation: UInt16?
 
     /// The kind of a message.
@@ -97,7 +97,7 @@ package struct CallHeader {
         self.init(kind, method: method, baggageSize: baggageSize, stampOrQuestion: stamp)
     }
 
-    /// Creates the header of a pipelined call by key.
+    /// Creates the header of a direct call by key.
     init(method: UInt32, generation: UInt16, stamp: Int64) {
         self.init(.call, method: method, baggageSize: 0, stampOrQuestion: stamp)
         self.generation = generation

@@ -111,7 +111,7 @@ package enum Redirection: Error, Codable, Sendable, Hashable, CustomStringConver
     case busy
     /// The update will run later, and its caller can ask about it with this ticket.
     case postponed(ticket: Int64)
-    /// A pipelined update has not run, and no later update of its generation will. The answer has the present generation, and the call
+    /// A direct update has not run, and no later update of its generation will. The answer has the present generation, and the call
     /// with its keys, so that a caller need not keep its calls.
     case refused(generation: UInt16, EncodedCall, keys: [UInt64])
 
