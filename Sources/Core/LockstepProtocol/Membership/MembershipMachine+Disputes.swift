@@ -30,7 +30,10 @@ extension MembershipMachine {
     /// Records the suspicions in the rows of the members that are heard.
     mutating func noteDisputes() {
         disputes.keep(since: detector.awake - settings.disputeMemory, in: view)
-        for accuser in view.members where hears(accuser) && slot(of: accuser)?.tagged == view.number {
+        let heard = view.members.filter { hears($0) && slot(of: $0)?.tagged == view.number }
+        // Every member keeps this time, so that a leader which takes over does not wait for the same dispute again.
+        ballots.accusedSince = isAccusation(among: heard) ? ballots.accusedSince ?? detector.awake : nil
+        for accuser in heard {
             let accused = suspects(of: accuser)
             for member in view.members where accused.contains(member.peer) {
                 disputes.note(accuser.incarnation, member.incarnation, at: detector.awake)
@@ -39,10 +42,10 @@ extension MembershipMachine {
     }
 
     /// Returns true if the leader waits for a dispute to end by itself, as it does after a pause or a few lost packets.
-    mutating func mayBeReconciled(_ followers: [MemberRecord]) -> Bool {
-        let isAccused = followers.contains { one in followers.contains { isAccusation(between: one, and: $0) } }
-        ballots.accusedSince = isAccused ? ballots.accusedSince ?? detector.awake : nil
-        if let since = ballots.accusedSince, detector.awake - since < settings.timeout { return true }
+    func mayBeReconciled(_ followers: [MemberRecord]) -> Bool {
+        let isAccused = isAccusation(among: followers)
+        let isLasting = ballots.accusedSince.map { detector.awake - $0 >= settings.timeout } == true
+        if isAccused, !isLasting { return true }
         guard rules.contains(.arbiter), !isArbitrating else { return false }
         return isAccused || isSuspectHeard(by: followers)
     }
@@ -78,6 +81,10 @@ extension MembershipMachine {
     private func isSuspectHeard(by followers: [MemberRecord]) -> Bool {
         let silent = followers.reduce(suspects) { $0.subtracting(row(of: $1)?.dead ?? PeerSet()) }
         return followers.contains { !silent.subtracting(suspects(of: $0)).isEmpty }
+    }
+
+    private func isAccusation(among members: [MemberRecord]) -> Bool {
+        members.contains { one in members.contains { isAccusation(between: one, and: $0) } }
     }
 
     private func isAccusation(between one: MemberRecord, and other: MemberRecord) -> Bool {
