@@ -53,12 +53,25 @@ struct ShardPlanTests {
         #expect(shardCounts(for: [3, 4, 3], chosen: 8) == [8, 8, 8])
     }
 
+    @Test("A limit bounds the shards that Lockstep adds, removes none, and counts anew when it is raised")
+    func limit() {
+        func count(after plan: ShardPlan, present: Int, limit: Int) -> Int? {
+            let hosts = ShardPlan.Hosts(count: 10, replicas: 3, pollers: 1, shardsMax: limit)
+            return plan.shardCount(for: hosts, present: present, groupCount: present)
+        }
+        #expect(count(after: ShardPlan(members: 9, shardsMax: 4), present: 3, limit: 4) == 4)
+        #expect(count(after: ShardPlan(members: 10, shardsMax: 4), present: 4, limit: 4) == nil)
+        #expect(count(after: ShardPlan(members: 10, shardsMax: 4), present: 4, limit: 2) == 4)
+        #expect(count(after: ShardPlan(members: 10, shardsMax: 4), present: 4, limit: 12) == 10)
+    }
+
     private func host(on node: Node) async throws -> Counter.Sharded {
         var tuning = ShardTuning()
         tuning.growthDelay = .milliseconds(200)
         tuning.shrinkDelay = .milliseconds(500)
         return try await node.host(
-            "counters", shards: nil, placement: .replicas(3, atLeast: 1), options: GroupOptions(), tuning: tuning,
+            "counters", shards: .automatic, placement: .replicas(3, atLeast: 1), options: GroupOptions(),
+            tuning: tuning,
             performing: { _, _ in }
         ) { Counter(actorSystem: $0) }
     }

@@ -163,7 +163,8 @@ struct LargeMoveTests {
             tuning.partSlots = Slot.count
             func host(on name: String) async throws -> Crates.Sharded {
                 try await cluster[name].host(
-                    "crates", shards: 2, placement: .replicas(1), options: GroupOptions(durability: .everyMember),
+                    "crates", shards: .exactly(2), placement: .replicas(1),
+                    options: GroupOptions(durability: .everyMember),
                     tuning: tuning, performing: { _, _ in }
                 ) { Crates(actorSystem: $0) }
             }
@@ -215,7 +216,8 @@ struct LargeMoveTests {
             var options = GroupOptions()
             options.restoresOneIn = 3
             let crates = try await nodes[0].host(
-                "crates", shards: 1, placement: .everyone, options: options, tuning: tuning, performing: { _, _ in }
+                "crates", shards: .exactly(1), placement: .everyone, options: options, tuning: tuning,
+                performing: { _, _ in }
             ) { Crates(actorSystem: $0) }
             let bytes = (0..<20_000).map { UInt8($0 % 251) }
             let keys = ["a", "{a}1", "{a}2", "b"]

@@ -17,7 +17,8 @@ extension Node {
         var tuning = ShardTuning()
         tuning.reportViolation = { reporter.yield($0) }
         return try await host(
-            name, shards: shards, placement: placement, options: options, tuning: tuning, performing: { _, _ in }, make)
+            name, shards: .exactly(shards), placement: placement, options: options, tuning: tuning,
+            performing: { _, _ in }, make)
     }
 }
 

@@ -129,7 +129,7 @@ struct TestStore {
         let tasks = nodes.map { node in
             Task {
                 let namespace = try await node.namespace(
-                    Namespace.defaultName, shards: shards, placement: placement, options: options,
+                    Namespace.defaultName, shards: .exactly(shards), placement: placement, options: options,
                     reportViolation: { reporter.yield($0) })
                 return (namespace, try await RedisServer(serving: namespace, on: node, configuration))
             }

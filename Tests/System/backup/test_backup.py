@@ -77,7 +77,7 @@ def start_after_restore(store, *arguments):
 
 @pytest.mark.quick
 def test_a_sharded_store_under_load_is_restored_to_any_moment_with_whole_transactions():
-    with WindowStore("--shards=4", "--replicas=3", nodes=range(4)) as store:
+    with WindowStore("--exact-shards=4", "--replicas=3", nodes=range(4)) as store:
         marks = []
         with contextlib.ExitStack() as writers:
             for call in map(store.connect, (0, 3)):
@@ -177,7 +177,7 @@ def test_damage_is_refused_in_a_backup_and_is_not_inherited_from_a_base_or_a_mem
 
 @pytest.mark.quick
 def test_the_log_names_the_time_of_a_mistake_and_a_restore_ends_just_before_it():
-    with WindowStore("--shards=3", nodes=[0]) as store:
+    with WindowStore("--exact-shards=3", nodes=[0]) as store:
         call = store.connect(0)
         for key in range(20):
             call("SET", key, 1)

@@ -239,7 +239,7 @@ class Transfers(threading.Thread):
 
 def test_a_planned_promotion_has_all_data_after_a_killed_mirror_and_resizes(size):
     keys = size("keys", short=100_000, long=1_000_000)
-    with Region("--shards=4", fence="witness") as region:
+    with Region("--exact-shards=4", fence="witness") as region:
         client = region.connect(0)
         data = Data()
         data.write_strings(client, keys)
@@ -280,7 +280,7 @@ def test_a_planned_promotion_has_all_data_after_a_killed_mirror_and_resizes(size
 
 @pytest.mark.parametrize(("before", "after"), [(3, 4), (4, 3)])
 def test_a_forced_promotion_during_a_resize_has_every_key_and_no_half_of_a_transaction(before, after):
-    with Region(f"--shards={before}", fence="witness") as region:
+    with Region(f"--exact-shards={before}", fence="witness") as region:
         region.start_mirror()
         data = Data()
         data.write_strings(region.connect(0), 100_000)
@@ -466,7 +466,7 @@ def test_a_snapshot_resumes_after_the_link_has_broken():
 
 
 def test_a_mirror_frees_its_log_while_a_shard_without_replicas_holds_the_cut_back():
-    with Region("--shards=3", "--replicas=1") as region:
+    with Region("--exact-shards=3", "--replicas=1") as region:
         region.start_mirror()
         data = Data()
         for key in range(16):
@@ -537,7 +537,7 @@ def test_a_backup_from_before_a_promotion_serves_only_with_the_number_of_promoti
 def test_the_long_log_of_a_large_shard_does_not_keep_the_log_of_a_busy_shard():
     """The two hash tags are in different shards. The large shard gets a third of the writes, and never needs a new snapshot."""
     data = Data()
-    with Region("--shards", "2") as region:
+    with Region("--exact-shards", "2") as region:
         client = region.connect(0)
         for key in range(100):
             data.write_value(client, f"{{a}}{key}", MIB)

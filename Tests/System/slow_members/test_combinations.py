@@ -117,7 +117,7 @@ def test_stuck_member_does_not_stop_a_pair_with_a_witness(processes):
 
 
 def test_stuck_member_does_not_stop_shards_with_two_replicas(processes):
-    cluster = processes.enter_context(VariedCluster(options="--shards 3 --replicas 2"))
+    cluster = processes.enter_context(VariedCluster(options="--exact-shards 3 --replicas 2"))
     a, _, c = cluster.nodes
 
     def writes_all_shards():
@@ -168,7 +168,7 @@ def test_rolling_restart_and_broken_link_pardon_a_demoted_node(processes):
 
 
 def test_five_nodes_resize_and_crash_with_a_slow_node(processes):
-    cluster = processes.enter_context(VariedCluster(names="abcde", options="--shards 4 --replicas 3"))
+    cluster = processes.enter_context(VariedCluster(names="abcde", options="--exact-shards 4 --replicas 3"))
     a, _, _, _, e = cluster.nodes
     with losing_no_write(a):
         with faults.slow_disk(e):
@@ -184,7 +184,7 @@ def test_five_nodes_resize_and_crash_with_a_slow_node(processes):
 
 
 def test_backup_during_a_demotion_can_be_restored(processes):
-    cluster = processes.enter_context(VariedCluster(options="--shards 4"))
+    cluster = processes.enter_context(VariedCluster(options="--exact-shards 4"))
     a, b, c = cluster.nodes
     with demoted(c, a), PacedWriters([b]):
         keys = [f"key-{number}" for number in range(50)]

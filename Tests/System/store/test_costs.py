@@ -24,7 +24,7 @@ class CountingStore(Store):
 
 @pytest.mark.parametrize("key", ["{}", "{{a}}{}"], ids=["many slots", "one full slot"])
 def test_the_cost_of_a_transaction_of_several_shards_grows_with_its_length_and_no_faster(key):
-    with CountingStore("--shards=4") as store:
+    with CountingStore("--exact-shards=4") as store:
         client = store.connect(0)
 
         def bytes_for_each_command(count):

@@ -55,7 +55,7 @@ def fill(client):
 
 @pytest.mark.parametrize("shards", [pytest.param(1, marks=pytest.mark.quick), 4])
 def test_full_disks_refuse_growth_also_after_a_restart_until_data_is_deleted(shards):
-    with SmallStore([200] * 3, f"--shards={shards}") as store:
+    with SmallStore([200] * 3, f"--exact-shards={shards}") as store:
         client = store.connect(0)
         keys = fill(client)
         assert len(keys) * len(VALUE) > 50 * MIB
@@ -197,7 +197,7 @@ class SmallStoreWithWindow(SmallStore):
 
 
 def test_a_new_disk_that_is_too_small_for_the_recovery_windows_of_all_shards_gets_the_state():
-    with SmallStoreWithWindow([300] * 3, "--shards=4") as store:
+    with SmallStoreWithWindow([300] * 3, "--exact-shards=4") as store:
         client = store.connect(1)
         for count in range(400):
             assert client("SET", count % 16, VALUE) == "OK"

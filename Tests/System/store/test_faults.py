@@ -146,7 +146,7 @@ def test_the_history_is_linearizable_under_faults(kind, shards, seconds, seed, o
     if shards > 1:
         faults.append("resize")
 
-    with kind(f"--shards={shards}") as store:
+    with kind(f"--exact-shards={shards}") as store:
         clients = Clients(store)
         caused = collections.Counter()
         deadline = time.monotonic() + size("seconds", short=15, long=seconds)

@@ -105,7 +105,7 @@ def test_a_node_that_returns_after_an_exclusion():
 @pytest.mark.parametrize("shards", [1, 4])
 @pytest.mark.parametrize("kind", [LimitedStore, OrderedStore])
 def test_many_large_reads_take_turns_and_a_reply_that_cannot_fit_is_refused(kind, shards):
-    with kind(f"--shards={shards}") as store, ThreadPoolExecutor(30) as pool:
+    with kind(f"--exact-shards={shards}") as store, ThreadPoolExecutor(30) as pool:
         client = store.connect(0)
         fill(client, 190)
         for _ in range(20):
@@ -119,7 +119,7 @@ def test_many_large_reads_take_turns_and_a_reply_that_cannot_fit_is_refused(kind
 
 
 def test_a_command_that_would_copy_too_much_between_shards_is_refused():
-    with OrderedStore("--shards=4") as store:
+    with OrderedStore("--exact-shards=4") as store:
         client = store.connect(0)
         for number in range(100):
             client("SADD", "b", *[b"%d:%d" % (number, part) + VALUE for part in range(100)])
@@ -130,7 +130,7 @@ def test_a_command_that_would_copy_too_much_between_shards_is_refused():
 
 
 def test_a_read_that_waits_for_its_turn_to_copy_writes_nothing():
-    with OrderedStore("--shards=4") as store:
+    with OrderedStore("--exact-shards=4") as store:
         client = store.connect(0)
         for key in "ab":
             client("SADD", key, *range(10_000))
@@ -145,7 +145,7 @@ def test_a_read_that_waits_for_its_turn_to_copy_writes_nothing():
 
 
 def test_many_copies_between_shards_take_turns():
-    with LimitedStore("--shards=4") as store, ThreadPoolExecutor(60) as pool:
+    with LimitedStore("--exact-shards=4") as store, ThreadPoolExecutor(60) as pool:
         client = store.connect(0)
         for number in range(60):
             client("RPUSH", f"from{number}", *[VALUE] * 300)

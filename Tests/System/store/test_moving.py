@@ -20,7 +20,7 @@ from store.squares import SENTINEL_OPTIONS
 
 FAR = 4_000_000_000_000
 LIBRARY = "#!lua name=shop\nredis.register_function('seven', function() return 7 end)"
-STORES = pytest.mark.parametrize("options", [[], ["--shards=4"], ["--on-disk"]], ids=str)
+STORES = pytest.mark.parametrize("options", [[], ["--exact-shards=4"], ["--on-disk"]], ids=str)
 
 
 def fill(call):
@@ -318,7 +318,7 @@ def test_celery_moves_to_the_store_outlasts_each_node_and_moves_back(valkey, sta
 
 def test_an_export_of_several_shards_is_refused_if_a_client_writes_but_not_if_keys_expire(tmp_path):
     file = tmp_path / "dump.rdb"
-    with Store("--shards=4") as store:
+    with Store("--exact-shards=4") as store:
         call = store.connect(0)
         with repeating(lambda: call("INCR", "count"), pause=0):
             assert "--allow-writers" in refusal(store, "export", file)
@@ -346,7 +346,7 @@ def test_a_transaction_of_the_primary_arrives_whole_in_several_shards(valkey, pr
         for words in ["MULTI", "INCR a", "MSET x 1 y 1", "INCR b", "EXEC"]:
             valkey(*words.split())
 
-    with Store("--shards=4") as store:
+    with Store("--exact-shards=4") as store:
         follow(store, valkey, processes)
         call = store.connect(0)
         with repeating(write, pause=0.005):

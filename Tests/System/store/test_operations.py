@@ -126,16 +126,8 @@ def test_the_store_comes_back_after_only_its_witnesses_have_survived(start_store
         assert connect_when_serving(ports[name])("GET", "a") == b"1"
 
 
-def test_a_node_ignores_the_number_of_shards_at_a_later_start():
-    with Store("--shards=2") as store:
-        store.kill(0)
-        store.options = ["--shards=4"]
-        # This fails unless all nodes serve again.
-        store.start_all()
-
-
 def test_a_resize_with_large_values_outlives_the_death_of_each_node(processes):
-    with Store("--shards=1") as store:
+    with Store("--exact-shards=1") as store:
         values = {key: os.urandom(5 << 20) for key in "abcd"}
         for key, value in values.items():
             assert store.connect(0)("SET", key, value) == "OK"

@@ -31,7 +31,7 @@ class SteppedCluster(StoreCluster):
 
     def command(self, node):
         clock = faults.false_clock(FAKETIME_TIMESTAMP_FILE=self.folder / f"{node}.clock", FAKETIME_CACHE_DURATION=1)
-        return ["env", *(f"{name}={value}" for name, value in clock.items()), *super().command(node), "--shards=4"]
+        return ["env", *(f"{name}={value}" for name, value in clock.items()), *super().command(node), "--exact-shards=4"]
 
     def settings(self, node):
         return super().settings(node) | {"LOCKSTEP_QUARANTINE_TIME": "0s"}

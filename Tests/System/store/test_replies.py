@@ -86,7 +86,7 @@ class Comparison:
 def test_the_store_and_valkey_give_the_same_replies(shards, storage, count, seed, valkey, option, size):
     shards = option("shards", shards)
     generator = Generator(option("seed", seed))
-    with Store(f"--shards={shards}", *storage) as store:
+    with Store(f"--exact-shards={shards}", *storage) as store:
         comparison = Comparison(store.connect(1), valkey, has_shards=shards > 1)
         for _ in range(size("commands", short=count // 10, long=count)):
             comparison.run(generator.command())

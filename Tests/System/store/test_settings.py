@@ -83,7 +83,7 @@ def test_the_notifications_are_those_of_valkey(shards, valkey):
         seen = list(iter(lambda: listener.read()[2:], [b"__keyspace@0__:end", b"expired"]))
         return sorted(seen) if shards > 1 else sorted(seen, key=lambda event: event[0])
 
-    with Store(f"--shards={shards}") as store:
+    with Store(f"--exact-shards={shards}") as store:
         assert events(store.connect(0), store.connect(1)) == events(valkey, type(valkey)(valkey.port))
 
 

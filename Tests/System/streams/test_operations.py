@@ -34,7 +34,7 @@ def partitions_of(store, topic):
 
 @pytest.mark.quick
 def test_the_recipes_for_compaction_and_transactions_run():
-    with KafkaStore("--shards=2") as store:
+    with KafkaStore("--kafka-shards=2") as store:
         names = {}
         for recipe in re.findall(r"```python\n(.*?)```", GUIDE, re.DOTALL):
             exec(recipe.replace("127.0.0.1:9092", store.brokers[0]), names)
@@ -138,7 +138,7 @@ class GrowingStore(KafkaStore):
     """Six nodes, of which three start at first."""
 
     def __init__(self):
-        super().__init__("--shards=6", "--replicas=3", nodes=range(6))
+        super().__init__("--kafka-shards=6", "--replicas=3", nodes=range(6))
         self.nodes = NODES
 
     def settings(self, node):

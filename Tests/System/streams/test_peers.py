@@ -44,7 +44,7 @@ def test_a_job_counts_exactly_once_across_kills_of_itself_of_a_node_and_of_all_n
             store.processes["job"] = processes.start(command, log=store.path("job.log"))
         return len(read(store, "counts", 2))
 
-    with KafkaStore("--shards=2") as store:
+    with KafkaStore("--kafka-shards=2") as store:
         create(store, "words", 2)
         create(store, "counts", 2)
         producer = confluent.Producer(settings(store, enable_idempotence=True))
@@ -74,7 +74,7 @@ def test_the_suite_of_aiokafka_fails_only_where_it_is_known_to(tmp_path):
     shutil.copytree(TOOLS / "aiokafka/tests", tmp_path / "tests")
     shutil.copy(PEERS / "aiokafka_fixtures.py", tmp_path / "tests/conftest.py")
     command = [PYTHON, "-m", "pytest", "-q", "--tb=short", "--timeout=120", *(f"tests/test_{unit}.py" for unit in AIOKAFKA_UNITS)]
-    with KafkaStore("--kafka-partitions=2", "--shards=2", nodes=[0]) as store:
+    with KafkaStore("--kafka-partitions=2", "--kafka-shards=2", nodes=[0]) as store:
         output = subprocess.run(command, cwd=tmp_path, env=os.environ | {"BROKER": store.brokers[0]}, capture_output=True, text=True).stdout
     print(output.splitlines()[-1])
     assert set(re.findall(r"^(?:FAILED|ERROR) \S*?([\w.]+)(?: |$)", output, re.MULTILINE)) == set(AIOKAFKA_FAILURES), output

@@ -143,7 +143,7 @@ def test_no_read_is_lost_repeated_aborted_or_torn(option, size):
     draw = random.Random(option("seed", 1))
     outcomes = {}
     seen = []
-    with KafkaStore("--shards=2", "--replicas=3", nodes=range(4)) as store, contextlib.ExitStack() as readers:
+    with KafkaStore("--kafka-shards=2", "--replicas=3", nodes=range(4)) as store, contextlib.ExitStack() as readers:
         create(store, "events", PARTITIONS)
         create(store, "copies")
         create(store, "state", 2, cleanup_policy="compact", max_compaction_lag_ms=100)

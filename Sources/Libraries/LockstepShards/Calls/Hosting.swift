@@ -11,6 +11,16 @@ private enum ShardDefaults {
     static let idleSessionTime = Duration.seconds(5)
 }
 
+/// The number of an actor's shards.
+package enum ShardCount: Sendable {
+    /// The actor begins with this number, and only an operator changes it.
+    case exactly(Int)
+    /// Lockstep chooses the number for the members, up to a limit.
+    case atMost(Int)
+
+    package static let automatic = atMost(ShardMap.shardsMax)
+}
+
 extension Node {
     /// Hosts an actor by key, and returns the handle that calls it.
     ///
@@ -76,13 +86,14 @@ extension Node {
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) async throws -> Replica.Sharded where Replica.Sharded: ShardedHandle<Replica> {
         try await host(
-            name, shards: shards, placement: placement, options: options, tuning: ShardTuning(), performing: perform,
-            make)
+            name, shards: shards.map(ShardCount.exactly) ?? .automatic, placement: placement, options: options,
+            tuning: ShardTuning(), performing: perform, make)
     }
 
-    /// Hosts an actor in shards, with the settings that only tests change.
-    func host<Replica: ReplicatedActor>(
-        _ name: GroupID, shards count: Int?, placement: ReplicaPlacement, options: GroupOptions, tuning: ShardTuning,
+    /// Hosts an actor in shards, with the settings that only services and tests change.
+    package func host<Replica: ReplicatedActor>(
+        _ name: GroupID, shards count: ShardCount, placement: ReplicaPlacement, options: GroupOptions,
+        tuning: ShardTuning,
         performing perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void,
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) async throws -> Replica.Sharded where Replica.Sharded: ShardedHandle<Replica> {
@@ -93,10 +104,20 @@ extension Node {
             try await self.checkRelease(of: indices, in: name, options.keyedStorage, make)
             return indices.last.map { $0 + 1 }
         }
-        // Without a number the actor begins with one shard, because members that host it in different views would choose differently.
-        let planner = count == nil ? ShardPlanner(node: configuration.name, placement: placement, tuning: tuning) : nil
+        let firstCount: Int
+        var planner: ShardPlanner?
+        switch count {
+        case .exactly(let count): firstCount = count
+        case .atMost(let limit):
+            guard (1...ShardMap.shardsMax).contains(limit) else { throw LockstepError.badShardCount(limit) }
+            // Members that host the actor in different views would choose different numbers, so it begins with one shard.
+            firstCount = 1
+            if limit > 1 {
+                planner = ShardPlanner(node: configuration.name, placement: placement, shardsMax: limit, tuning: tuning)
+            }
+        }
         let shards = try await Shards.host(
-            name, count: count ?? 1, existing: existing, planner: planner, on: self, options, tuning, make
+            name, count: firstCount, existing: existing, planner: planner, on: self, options, tuning, make
         ) { group, options, make in
             try await self.host(group, placement: placement, options: options, performing: perform, make)
         }

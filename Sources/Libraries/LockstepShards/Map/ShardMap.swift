@@ -167,8 +167,11 @@ distributed actor ShardMap: ClientAware, ChecksBeforeChanging {
         }
     }
 
-    /// Records that the number of shards suits a number of members.
-    distributed func notePlanned(members: Int) { state.plan.members = members }
+    /// Records that the number of shards suits a number of members and a limit.
+    distributed func notePlanned(members: Int, shardsMax: Int) {
+        state.plan.members = members
+        state.plan.shardsMax = shardsMax
+    }
 
     /// Returns the time that each source of a resize waits between two parts.
     ///

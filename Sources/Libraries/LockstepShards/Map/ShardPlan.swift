@@ -5,6 +5,8 @@
 struct ShardPlan: Codable, Sendable, Equatable {
     /// The number of members.
     var members = 0
+    /// The value of ``Hosts/shardsMax``.
+    var shardsMax = ShardMap.shardsMax
     /// True if an operator has chosen the present number of shards. Lockstep then only adds shards.
     var isOperatorsChoice = false
 
@@ -15,6 +17,8 @@ struct ShardPlan: Codable, Sendable, Equatable {
         let replicas: Int
         /// The least number of pollers of a member. Each poller runs shards of its own.
         let pollers: Int
+        /// The number of shards beyond which Lockstep adds none.
+        var shardsMax = ShardMap.shardsMax
 
         /// True if every member has every key.
         var haveAllKeys: Bool { count <= replicas }
@@ -35,9 +39,15 @@ struct ShardPlan: Codable, Sendable, Equatable {
     ///   - present: The number of shards that have slots.
     ///   - groupCount: That number together with the emptied shards. Their replicas are spread like any others, so a growth fills them.
     func shardCount(for hosts: Hosts, present: Int, groupCount: Int) -> Int? {
-        guard hosts.count != members else { return nil }
+        guard hosts.count != members || hosts.shardsMax != shardsMax else { return nil }
+        return unlimitedCount(for: hosts, present: present, groupCount: groupCount).map {
+            min($0, max(hosts.shardsMax, present))
+        }
+    }
+
+    private func unlimitedCount(for hosts: Hosts, present: Int, groupCount: Int) -> Int? {
         if hosts.haveAllKeys { return isOperatorsChoice ? present : hosts.evenShards }
-        guard hosts.count > members else { return nil }
+        guard hosts.count >= members else { return nil }
         // With a shard for each member, the shares differ by one replica in `hosts.replicas` at most.
         if groupCount >= hosts.count * hosts.pollers { return groupCount }
         let even = hosts.evenShards

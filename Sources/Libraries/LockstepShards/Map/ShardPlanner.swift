@@ -8,6 +8,7 @@ package struct ShardPlanner: Sendable {
     /// The name of this node.
     let node: String
     let placement: ReplicaPlacement
+    let shardsMax: Int
     let tuning: ShardTuning
 
     /// Runs until the task is cancelled.
@@ -18,7 +19,7 @@ package struct ShardPlanner: Sendable {
         var isPlanned = false
         repeat {
             let members = group.members
-            let hosts = ShardPlan.Hosts(members, placement)
+            let hosts = ShardPlan.Hosts(members, placement, shardsMax: shardsMax)
             if hosts != seen {
                 seen = hosts
                 seenSince = now()
@@ -48,7 +49,7 @@ package struct ShardPlanner: Sendable {
         guard let count = plan.shardCount(for: hosts, present: summary.count, groupCount: summary.groupCount) else {
             return true
         }
-        let delay = hosts.count > plan.members ? tuning.growthDelay : tuning.shrinkDelay
+        let delay = hosts.count >= plan.members ? tuning.growthDelay : tuning.shrinkDelay
         // A new actor has few keys to move, so it does not wait.
         guard duration >= delay || plan.members == 0 else { return false }
         if count != summary.count || !summary.layout.moves(toShards: count).isEmpty {
@@ -57,15 +58,16 @@ package struct ShardPlanner: Sendable {
                 metadata: ["group": "\(control.map.group.id)", "members": "\(hosts.count)", "shards": "\(count)"])
             try await control.resize(to: count, byOperator: false)
         }
-        try await control.map.notePlanned(members: hosts.count)
+        try await control.map.notePlanned(members: hosts.count, shardsMax: hosts.shardsMax)
         return true
     }
 }
 
 extension ShardPlan.Hosts {
-    fileprivate init(_ members: [ClusterView.Member], _ placement: ReplicaPlacement) {
+    fileprivate init(_ members: [ClusterView.Member], _ placement: ReplicaPlacement, shardsMax: Int) {
         // A placement without a number of replicas gets one shard for each poller.
         let replicas = placement.plan.replicaCount ?? .max
-        self.init(count: members.count, replicas: replicas, pollers: members.map(\.traits.pollers).min() ?? 1)
+        let pollers = members.map(\.traits.pollers).min() ?? 1
+        self.init(count: members.count, replicas: replicas, pollers: pollers, shardsMax: shardsMax)
     }
 }

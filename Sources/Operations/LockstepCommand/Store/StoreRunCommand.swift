@@ -13,6 +13,7 @@ import LockstepPipelines
 import LockstepRedis
 import LockstepSettings
 import LockstepStorage
+import LockstepShards
 import LockstepStore
 import LockstepStreams
 import Logging
@@ -67,9 +68,17 @@ struct StoreRunCommand: AsyncParsableCommand {
 
     @Option(
         help:
-            "The number of shards of a new store, and of its streams. 'lockstep shards resize' changes it later, for 'store' or for 'streams.partitions'."
+            "The most shards into which the store divides its keys as nodes join, the same on all nodes. By default 1, and no limit with --replicas."
     )
-    var shards = 1
+    var shards: Int?
+
+    /// The number of shards with which a new store begins, so that a test has several shards on three nodes.
+    @Option(help: .hidden)
+    var exactShards: Int?
+
+    @Option(
+        help: "The number of shards of new streams. 'lockstep shards resize streams.partitions' changes it later.")
+    var kafkaShards = 1
 
     @Option(
         help:
@@ -129,11 +138,13 @@ struct StoreRunCommand: AsyncParsableCommand {
         try ValidationError.check(port, in: firstPorts, named: "--port")
         try ValidationError.check(kafkaPort ?? 1, in: firstPorts, named: "--kafka-port")
         try ValidationError.check(kafkaPartitions, in: 1...1024, named: "--kafka-partitions")
-        try ValidationError.check(shards, in: 1...1024, named: "--shards")
+        try ValidationError.check(kafkaShards, in: 1...1024, named: "--kafka-shards")
+        try ValidationError.check(shards ?? 1, in: 1...1024, named: "--shards")
+        guard shards == nil || exactShards == nil else { throw ValidationError("Give --shards or --exact-shards.") }
         try ValidationError.check(replicas ?? 1, in: 1...(nodes ?? 64), named: "--replicas")
         try ValidationError.check(filesSize ?? 1, in: 1...FileTree.sizeMax, named: "--files-size")
         try ValidationError.check(filesHistory ?? 1, in: 1...1 << 62, named: "--files-history")
-        guard kafkaPort != nil || kafkaPartitions == 1 && !kafkaExplicitTopics else {
+        guard kafkaPort != nil || kafkaPartitions == 1 && kafkaShards == 1 && !kafkaExplicitTopics else {
             throw ValidationError("The options for Kafka have no effect without a port. Add --kafka-port.")
         }
         guard (tlsCertificate == nil) == (tlsKey == nil) else {
@@ -210,9 +221,15 @@ struct StoreRunCommand: AsyncParsableCommand {
         let replicas = try remembered(replicas, as: "replicas")
         var options = GroupOptions(durability: .everyMember)
         if try remembered(onDisk ? 1 : nil, as: "on-disk") != nil { options.keyedStorage = .disk }
-        let namespace = try await node.namespace(
-            shards: shards, placement: replicas.map { .replicas($0, atLeast: 1) } ?? .everyone, options: options)
-        let streams = kafkaPort == nil ? nil : try await node.streams(shards: shards, replicas: replicas)
+        let placement: ReplicaPlacement = replicas.map { .replicas($0, atLeast: 1) } ?? .everyone
+        let namespace =
+            if let exactShards {
+                try await node.namespace(
+                    Namespace.defaultName, shards: .exactly(exactShards), placement: placement, options: options)
+            } else {
+                try await node.namespace(shardsMax: shards, placement: placement, options: options)
+            }
+        let streams = kafkaPort == nil ? nil : try await node.streams(shards: kafkaShards, replicas: replicas)
         let files = try await hostFiles(on: node)
         var settings = server
         // Each server hosts a group and then waits for its data, which must not delay the other server's group.

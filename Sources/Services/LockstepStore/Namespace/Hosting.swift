@@ -8,20 +8,31 @@ extension Node {
     ///
     /// - Parameters:
     ///   - name: The namespace's name, which no other group of the cluster may have.
-    ///   - shards: The number of shards with which the namespace begins. ``Namespace/resize(toShards:)`` changes it later.
+    ///   - shardsMax: The most shards into which Lockstep divides the keys as members join. It takes the fewest shards that give each
+    ///     member and each poller the same share. By default there is no limit, except that a namespace on every member keeps one shard.
     ///   - placement: The members that have the replicas of each shard.
     ///   - options: The options of each shard. The default is durable, and needs a node with a data directory.
     /// - Throws: The errors of hosting a sharded actor.
     public func namespace(
-        _ name: String = Namespace.defaultName, shards: Int = 1, placement: ReplicaPlacement = .everyone,
+        _ name: String = Namespace.defaultName, shardsMax: Int? = nil, placement: ReplicaPlacement = .everyone,
         options: GroupOptions = GroupOptions(durability: .everyMember)
+    ) async throws -> Namespace {
+        // Only in a single shard can a script use keys that it has not declared.
+        let usual: ShardCount = placement.plan.isEveryone ? .atMost(1) : .automatic
+        return try await namespace(
+            name, shards: shardsMax.map(ShardCount.atMost) ?? usual, placement: placement, options: options)
+    }
+
+    /// Hosts a namespace that may begin with an exact number of shards.
+    package func namespace(
+        _ name: String, shards: ShardCount, placement: ReplicaPlacement, options: GroupOptions
     ) async throws -> Namespace {
         try await namespace(name, shards: shards, placement: placement, options: options, reportViolation: nil)
     }
 
     /// Hosts a namespace whose shards check their invariants if a test passes `reportViolation`.
     func namespace(
-        _ name: String, shards: Int, placement: ReplicaPlacement, options: GroupOptions,
+        _ name: String, shards: ShardCount, placement: ReplicaPlacement, options: GroupOptions,
         reportViolation: StoreShard.ViolationReporter?
     ) async throws -> Namespace {
         var shardOptions = options
@@ -35,9 +46,10 @@ extension Node {
         feedOptions.allowedAtMemoryLimit = ["note", "noteGap"]
         let feed = try await host(Feed.group(of: name), options: feedOptions) { Feed(actorSystem: $0) }
         let statistics = ReplicaStatistics()
-        let shards = try await host(GroupID(name), shards: shards, placement: placement, options: shardOptions) {
-            try StoreShard(actorSystem: $0, statistics: statistics, reportViolation: reportViolation)
-        }
+        let shards = try await host(
+            GroupID(name), shards: shards, placement: placement, options: shardOptions, tuning: ShardTuning(),
+            performing: { _, _ in },
+            { try StoreShard(actorSystem: $0, statistics: statistics, reportViolation: reportViolation) })
         var namespace = Namespace(name, shards) { feed }
         namespace.isDurable = options.durability != .inMemory
         namespace.isOnDisk = options.keyedStorage != .memory
