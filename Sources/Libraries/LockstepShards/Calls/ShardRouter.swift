@@ -197,7 +197,8 @@ final class ShardRouter: Sendable {
         try keys.check()
         try Task.checkCancellation()
         // A batch has no tracing context, and a method must not see one only at times.
-        if CallBaggage.current() == nil, let place = state.withLock({ takeDirectPlace(for: keys, &$0) }),
+        if CallBaggage.current() == nil,
+            let place = state.withLock({ takeDirectPlace(for: keys, isAwaited: isAwaited, &$0) }),
             let reply = await place.calls.begin(
                 method, in: place.generation, by: deadline, isAwaited: isAwaited, mayWait: place.followsOthers,
                 arguments)
@@ -208,7 +209,7 @@ final class ShardRouter: Sendable {
     }
 
     /// Counts a direct call; nil if the call has to be routed.
-    private func takeDirectPlace(for keys: NamedKeys, _ state: inout State) -> DirectPlace? {
+    private func takeDirectPlace(for keys: NamedKeys, isAwaited: Bool, _ state: inout State) -> DirectPlace? {
         guard !state.owners.isEmpty, keys.first != nil else { return nil }
         let slot = keys.firstSlot
         let shard = state.owners[slot]
@@ -216,8 +217,10 @@ final class ShardRouter: Sendable {
             keys.allSlotsSatisfy({ state.owners[$0] == shard && !state.routes($0) })
         else { return nil }
         let followsOthers = !direct.isIdle
-        // A load that mixes both ways would wait for its direct calls before each routed call.
-        guard followsOthers || state.calls == 0 else { return nil }
+        // A load that mixes both ways would wait for its direct calls before each routed call. The later calls of a pipeline often name
+        // the slots of routed calls, but an awaited call is followed by no such call.
+        let expectsRoutedCalls = isAwaited ? !state.gates.isEmpty || !state.held.isEmpty : state.calls > 0
+        guard followsOthers || !expectsRoutedCalls else { return nil }
         direct.noteBegun()
         return DirectPlace(calls: direct, generation: state.lanes[Int(shard)].generation, followsOthers: followsOthers)
     }
