@@ -39,8 +39,8 @@ struct Shop {
         let durable = GroupOptions(durability: .everyMember)
         let shop = try await Shop(
             node: node,
-            carts: node.host("carts", shards: 4, options: durable) { Cart(actorSystem: $0) },
-            items: node.host("items", shards: 2, options: durable) { Item(actorSystem: $0) },
+            carts: node.host("carts", options: durable) { Cart(actorSystem: $0) },
+            items: node.host("items", options: durable) { Item(actorSystem: $0) },
             payments: node.host("payments", options: durable) { Payments(actorSystem: $0) })
         let cashier = try await Cashier(on: node, payments: shop.payments, charge: PretendProvider.charge)
 
