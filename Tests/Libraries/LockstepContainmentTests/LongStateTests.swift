@@ -9,7 +9,7 @@ private let encodings = Atomic(0)
 private let nextPrice = Atomic(0)
 
 /// Has padding between its fields, whose bits a copy does not keep.
-private struct Line: Codable, Sendable {
+private struct Line: Codable, Sendable, Hashable {
     var isGift = false
     var item: String
     var price = 0
@@ -29,12 +29,12 @@ private struct Line: Codable, Sendable {
 
 private enum Edit: CaseIterable, Codable {
     case append, insert, change, changeTwo, removeFirst, removeMiddle, slide, changeEntry, removeEntry, changeOptional
-    case count, countLater
+    case count, countLater, moveToFront, removeFromSet
 
     /// The number of lines that are new or changed afterwards.
     var changedLines: Int {
         switch self {
-        case .removeFirst, .removeMiddle, .removeEntry, .count, .countLater: 0
+        case .removeFirst, .removeMiddle, .removeEntry, .count, .countLater, .moveToFront, .removeFromSet: 0
         case .append, .insert, .change, .slide, .changeEntry, .changeOptional: 1
         case .changeTwo: 2
         }
@@ -48,6 +48,7 @@ private distributed actor Cart {
     private var lines: [Line] = []
     private var byNumber: [Int: Line] = [:]
     private var saved: [Line]?
+    private var wished: Set<Line> = []
     private var order = Order()
     private var visits = 0
     private var notes: [String] = []
@@ -58,6 +59,7 @@ private distributed actor Cart {
         lines = (0..<count).map(Line.init)
         byNumber = Dictionary(uniqueKeysWithValues: zip(0..., lines))
         saved = lines
+        wished = Set(lines)
         order.lines = lines
         notes = lines.map(\.item)
         history = ReplicatedArray(lines)
@@ -79,6 +81,8 @@ private distributed actor Cart {
         case .changeOptional: saved?[5].isGift = true
         case .count: notes.append("visited")
         case .countLater: later.removeLast()
+        case .moveToFront: lines.insert(lines.removeLast(), at: 0)
+        case .removeFromSet: wished.remove(Line(visits))
         }
     }
 

@@ -30,6 +30,22 @@ extension Array: ElementwiseHashable where Element: Codable {
     static func checkDecoding(of element: Element) throws { try DecodingCheck.run(on: element) }
 }
 
+extension Set: ElementwiseHashable where Element: Codable {
+    @usableFromInline static var isBytes: Bool { false }
+
+    /// A sum does not depend on the order of the elements, which differs between processes.
+    @inlinable
+    static func combine(_ hash: UInt64, withElement elementHash: UInt64) -> UInt64 { hash &+ elementHash }
+
+    @usableFromInline
+    static func withElementWriter(_ body: ((Element, inout WireWriter) throws -> Void) throws -> Void) rethrows {
+        try [Element].withElementWriter(body)
+    }
+
+    @usableFromInline
+    static func checkDecoding(of element: Element) throws { try DecodingCheck.run(on: element) }
+}
+
 extension Dictionary: ElementwiseHashable where Key: Codable, Value: Codable {
     @usableFromInline static var isBytes: Bool { false }
 

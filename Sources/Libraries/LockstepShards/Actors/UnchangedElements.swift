@@ -33,9 +33,11 @@ struct UnchangedElements<Elements: Collection> {
     mutating func search(for element: Elements.Element) -> Place? {
         var place = following
         while !has(element, at: place) {
-            guard place.index < previous.endIndex, stepsLeft > 0 else { return nil }
+            guard stepsLeft > 0 else { return nil }
             stepsLeft -= 1
-            place = successor(of: place)
+            // An element that has moved to the front is followed by those from the beginning.
+            place = place.index < previous.endIndex ? successor(of: place) : (previous.startIndex, 0)
+            guard place.offset != following.offset else { return nil }
         }
         return place
     }

@@ -139,7 +139,7 @@ public struct VariableHashes: Sendable {
 
     // MARK: - Hashing
 
-    /// Returns the array or the dictionary that a value is, also inside an optional; nil for any other value.
+    /// Returns the array, the set or the dictionary that a value is, also inside an optional; nil for any other value.
     private static func elements<Value>(of value: Value) -> (any ElementwiseHashable)? {
         // Casting a value takes several times as long as testing its type.
         guard Value.self is any ElementwiseHashable.Type || Value.self is any ExpressibleByNilLiteral.Type else {
