@@ -1,5 +1,7 @@
+import Glibc
 import LockstepShards
 import LockstepTesting
+import Synchronization
 import Testing
 
 /// The kinds of errors that a method can throw.
@@ -25,6 +27,9 @@ enum ThrownKind: String, Codable, CaseIterable {
     var code: LockstepError.Code? { self == .codable ? nil : (error as? LockstepError)?.code ?? .methodThrew }
 }
 
+/// Keeps the method `stop` of one test running.
+private let isStopped = Atomic(true)
+
 @Replicated
 distributed actor RoutedCounts {
     private var counts = KeyedMap<Int, Int>()
@@ -40,6 +45,9 @@ distributed actor RoutedCounts {
 
     @Keyed(by: "keys") @Query
     distributed func query(_ keys: [Int], throwing kind: ThrownKind) throws { throw kind.error }
+
+    @Keyed(by: "key")
+    distributed func stop(at key: Int) { while isStopped.load(ordering: .relaxed) { usleep(1000) } }
 
     distributed func updateShard(throwing kind: ThrownKind) throws { throw kind.error }
 
@@ -104,6 +112,37 @@ struct RoutingTests {
                     #expect(results == (2...5).map { $0 + 4 * round })
                 }
             }
+        }
+    }
+
+    @Test("Calls that wait for a stopped shard hold up neither their task nor the keys of other shards")
+    func stoppedShard() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            var options = GroupOptions()
+            options.execution = .dedicatedThread
+            options.backlogBytes = 1
+            let counts = try await cluster.host("counts", shards: 2, options: options) {
+                RoutedCounts(actorSystem: $0)
+            }["a"]
+            var keysByShard: [Int: Int] = [:]
+            for key in 0..<16 {
+                keysByShard[try await counts.shards.index(of: key)] = key
+                _ = try await counts.count([key])
+            }
+            let stopped = try #require(keysByShard[0])
+            let healthy = try #require(keysByShard[1])
+            let stop = try await counts.pipeline.stop(at: stopped)
+            defer { isStopped.store(false, ordering: .relaxed) }
+
+            // These calls are more than the ring holds.
+            for _ in 0..<5000 { _ = try await counts.pipeline.count([stopped]) }
+            await #expect(throws: LockstepError.self) {
+                try await counts.within(.milliseconds(50)).count([stopped, healthy])
+            }
+            #expect(try await counts.count([healthy]) == 2)
+            #expect(!stop.isDone)
+            isStopped.store(false, ordering: .relaxed)
+            #expect(try await counts.count([stopped]) == 5002)
         }
     }
 

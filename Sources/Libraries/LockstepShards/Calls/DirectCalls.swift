@@ -8,6 +8,9 @@ import Synchronization
 ///
 /// The router's lock guards the beginning of a call and of a drain. A call ends without that lock, so a poller never waits for a caller.
 final class DirectCalls: ReplyInterceptor {
+    /// The longest wait for room in the ring. A suspended shard makes no room, and must not hold up the task's calls for other shards.
+    private static let roomWait = Duration.milliseconds(100)
+
     let channel: CallChannel
     private let shard: Int
     private weak let router: ShardRouter?
@@ -29,7 +32,7 @@ final class DirectCalls: ReplyInterceptor {
     /// True if no call is in flight, and no refused call waits for the end of a drain.
     var isIdle: Bool { inFlight.load(ordering: .sequentiallyConsistent) == 0 && !isDraining }
 
-    /// Counts a call, for which ``begin(_:in:by:isAwaited:mayWait:_:)`` must follow.
+    /// Counts a call, for which ``begin(_:in:by:isAwaited:_:)`` must follow.
     func noteBegun() { inFlight.add(1, ordering: .relaxed) }
 
     /// Returns true if no call is in flight. Otherwise the calls drain, and the end of the last call tells the router.
@@ -49,12 +52,13 @@ final class DirectCalls: ReplyInterceptor {
 
     /// Sends a counted call, and returns its reply; nil if the call was not sent, and has to be routed.
     nonisolated(nonsending) func begin(
-        _ method: UInt32, in generation: UInt16, by deadline: Int64, isAwaited: Bool, mayWait: Bool,
+        _ method: UInt32, in generation: UInt16, by deadline: Int64, isAwaited: Bool,
         _ arguments: (inout CallArguments) throws -> Void
     ) async -> PendingReply? {
         // The routed call meets the same error, unless another member can take it.
         let reply = try? await channel.begin(
-            method, in: generation, by: deadline, interceptor: self, isAwaited: isAwaited, mayWait: mayWait, arguments)
+            method, in: generation, by: deadline, interceptor: self, isAwaited: isAwaited,
+            roomWait: Self.roomWait, arguments)
         if reply == nil { noteEnded() }
         return reply
     }

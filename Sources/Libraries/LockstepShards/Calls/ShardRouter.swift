@@ -108,14 +108,6 @@ final class ShardRouter: Sendable {
         case needsRoom(PendingReply)
     }
 
-    /// The place of a call that is counted as a direct call.
-    private struct DirectPlace {
-        let calls: DirectCalls
-        let generation: UInt16
-        /// True if earlier direct calls are in flight too.
-        let followsOthers: Bool
-    }
-
     private struct State {
         /// The shard that is asked for each slot; empty until the layout is known.
         var owners: [Int16] = []
@@ -198,31 +190,28 @@ final class ShardRouter: Sendable {
         try Task.checkCancellation()
         // A batch has no tracing context, and a method must not see one only at times.
         if CallBaggage.current() == nil,
-            let place = state.withLock({ takeDirectPlace(for: keys, isAwaited: isAwaited, &$0) }),
-            let reply = await place.calls.begin(
-                method, in: place.generation, by: deadline, isAwaited: isAwaited, mayWait: place.followsOthers,
-                arguments)
+            let (direct, generation) = state.withLock({ countDirectCall(for: keys, isAwaited: isAwaited, &$0) }),
+            let reply = await direct.begin(method, in: generation, by: deadline, isAwaited: isAwaited, arguments)
         {
             return reply
         }
         return try await submit(EncodedCall(method, arguments), keys, by: deadline, isAwaited: isAwaited)
     }
 
-    /// Counts a direct call; nil if the call has to be routed.
-    private func takeDirectPlace(for keys: NamedKeys, isAwaited: Bool, _ state: inout State) -> DirectPlace? {
+    /// Counts a direct call, and returns its shard's calls and generation; nil if the call has to be routed.
+    private func countDirectCall(for keys: NamedKeys, isAwaited: Bool, _ state: inout State) -> (DirectCalls, UInt16)? {
         guard !state.owners.isEmpty, keys.first != nil else { return nil }
         let slot = keys.firstSlot
         let shard = state.owners[slot]
         guard let direct = state.direct(of: slot), !direct.isDraining, direct.channel.sendsItself,
             keys.allSlotsSatisfy({ state.owners[$0] == shard && !state.routes($0) })
         else { return nil }
-        let followsOthers = !direct.isIdle
         // A load that mixes both ways would wait for its direct calls before each routed call. The later calls of a pipeline often name
         // the slots of routed calls, but an awaited call is followed by no such call.
         let expectsRoutedCalls = isAwaited ? !state.gates.isEmpty || !state.held.isEmpty : state.calls > 0
-        guard followsOthers || !expectsRoutedCalls else { return nil }
+        guard !direct.isIdle || !expectsRoutedCalls else { return nil }
         direct.noteBegun()
-        return DirectPlace(calls: direct, generation: state.lanes[Int(shard)].generation, followsOthers: followsOthers)
+        return (direct, state.lanes[Int(shard)].generation)
     }
 
     /// Answers a direct call that has failed, or keeps it for a batch if the shard has refused it.
@@ -250,8 +239,14 @@ final class ShardRouter: Sendable {
                 count(routed, &state)
                 add(routed, &state)
             }
-            state.heldSlots = []
-            for routed in exchange(&state.held, with: []) { addOrHold(routed, &state) }
+            releaseHeld(&state)
+        }
+    }
+
+    private func releaseHeld(_ state: inout State) {
+        state.heldSlots = []
+        for routed in exchange(&state.held, with: []) {
+            if routed.isDropped { uncount(routed, &state) } else { addOrHold(routed, &state) }
         }
     }
 
@@ -347,7 +342,12 @@ final class ShardRouter: Sendable {
         guard let woken else { return result }
         // Detached, so that the calls of other tasks do not get the tracing context of this one.
         for (shard, direct) in woken {
-            Task.detached(executorPreference: direct?.executor) { await self.sendAll(to: shard, isOpen: direct != nil) }
+            if let direct {
+                Task.detached(executorPreference: direct.executor) { await self.sendAll(to: shard, isOpen: true) }
+            } else {
+                // A client's thread writes the batch itself, which saves the wake-up of another thread.
+                Task.immediateDetached { await self.sendAll(to: shard, isOpen: false) }
+            }
         }
         return result
     }
@@ -397,9 +397,13 @@ final class ShardRouter: Sendable {
 
     /// Forgets a call that has an outcome, or whose caller has given up.
     private func finish(_ routed: Routed, _ state: inout State) {
+        leaveGates(routed, &state)
+        uncount(routed, &state)
+    }
+
+    private func uncount(_ routed: Routed, _ state: inout State) {
         state.calls -= 1
         state.bytes -= routed.call.arguments.count
-        leaveGates(routed, &state)
         // Waiting callers go on at half of the limits, so that they are not woken for each single call.
         if state.calls <= Self.callsMax / 2, state.bytes <= Self.bytesMax / 2 { state.room.take()?.succeed(()) }
     }
@@ -642,10 +646,25 @@ final class ShardRouter: Sendable {
         state.alarm.set(by: deadline, { [weak self] in self?.expire() })
     }
 
+    /// Forgets the dropped calls that wait for the earlier calls of one slot, so that they do not hold up the calls for their other slots.
+    private func removeDropped(_ state: inout State) {
+        func isAbandoned(_ routed: Routed) -> Bool { routed.isDropped && routed.closedGates > 0 }
+        let slots = state.gates.keys.sorted()
+        for slot in slots {
+            guard var gate = state.gates.removeValue(forKey: slot) else { continue }
+            if gate.calls.first.map(isAbandoned) == true { gate.isOpen = false }
+            for routed in gate.calls where isAbandoned(routed) && routed.slot == slot { uncount(routed, &state) }
+            gate.calls.removeAll(where: isAbandoned)
+            state.gates[slot] = gate
+        }
+        for slot in slots { advanceGate(of: slot, &state) }
+        releaseHeld(&state)
+    }
+
     /// Fails the calls whose deadlines have passed, and sets the alarm for the next deadline.
     private func expire() {
         let present = now()
-        let late = state.withLock { state in
+        let late = change { state in
             var late = [(PendingReply, LockstepError)]()
             var next = Int64.max
             func visit(_ routed: Routed, isSent: Bool, grace: Int64 = 0) {
@@ -666,6 +685,7 @@ final class ShardRouter: Sendable {
                     visit(routed, isSent: false)
                 }
             }
+            removeDropped(&state)
             state.alarm.clear()
             if next < .max { setAlarm(by: max(next, present + Self.alarmSpacing), &state) }
             state.room.take()?.succeed(())

@@ -191,7 +191,9 @@ public final class Shard {
     {
         let isCurrent = generation == state.generation || tuning.injectedBug == .noGeneration
         if isCurrent, isFree { return }
-        if isCurrent { state.generation &+= 1 }
+        // The numbers wrap around, as in RFC 1982, and a restore lowers them. So the shard also ends a generation that seems yet to come.
+        let isEnded = Int16(bitPattern: generation &- state.generation) < 0
+        if !isEnded { state.generation = generation &+ 1 }
         throw .refused(generation: state.generation, call(), keys: keys.inOrder)
     }
 

@@ -141,13 +141,13 @@ package final class CallChannel: Sendable {
         }
     }
 
-    /// Puts a call by key into this node's ring, and returns its reply. Returns nil if the call needs parts, or if the ring has no
-    /// room and the caller must not wait.
+    /// Puts a call by key into this node's ring, and returns its reply. Returns nil if the call needs parts, or if the group is
+    /// throttled. The call waits for room for at most `roomWait`.
     ///
     /// - Throws: The reason why the update was not sent. The interceptor then sees nothing.
     package nonisolated(nonsending) func begin(
         _ method: UInt32, in generation: UInt16, by deadline: Int64, interceptor: any ReplyInterceptor, isAwaited: Bool,
-        mayWait: Bool, _ arguments: (inout CallArguments) throws -> Void
+        roomWait: Duration, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> PendingReply? {
         let queue = current.queue
         var caller: SendQueue.Caller = isAwaited ? .awaiting(deadline: deadline) : .pipelining(deadline: deadline)
@@ -161,11 +161,11 @@ package final class CallChannel: Sendable {
             if loggedArguments.isNeeded { try checkBeforeLogging(call) }
             guard call.byteCount <= queue.payloadMax, !queue.throttle.isClosed else { return nil }
             if let reply = try queue.trySend(call, for: caller) { return reply }
-            if mayWait { unsent = call.kept }
+            unsent = call.kept
             return nil
         }
         guard let unsent else { return reply }
-        return try await queue.send(unsent, for: caller)
+        return try await queue.send(unsent, for: caller, withRoomBy: min(deadline, roomWait.deadline))
     }
 
     /// Sends an update as soon as that is possible, through this node's ring or through another member.

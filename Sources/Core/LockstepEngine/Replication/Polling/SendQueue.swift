@@ -264,7 +264,14 @@ package final class SendQueue: Sendable {
             if let bulk, let reply = try await sendInBulk(message, for: caller, through: bulk) { return reply }
             return try await sendInParts(message, for: caller, within: parts)
         }
-        let space = try await waitForSpace(message.byteCount, upTo: 1, deadline: caller.deadline)
+        return try await send(message, for: caller, withRoomBy: caller.deadline)
+    }
+
+    /// Sends a message that needs no parts, if the ring has room for it before a deadline.
+    nonisolated(nonsending) func send(_ message: CallArguments, for caller: Caller, withRoomBy deadline: Int64)
+        async throws -> PendingReply
+    {
+        let space = try await waitForSpace(message.byteCount, upTo: 1, deadline: deadline)
         return try commit(message, into: space, for: caller)
     }
 
