@@ -78,7 +78,8 @@ extension NodeStatus {
             + rows + problems
         let states = Set(([map] + shards).map { $0.state(on: node, hasMajority: hearsMajority) })
         let state = states.subtracting(["active", "no replica here"]).min().map { "at least one \($0)" } ?? "active"
-        return "  \(map.id): \(shards[0].schema.type) in \(shards.count) shards, \(state)\n"
+        return
+            "  \(map.id): \(shards[0].schema.type) in \(shards.count == 1 ? "1 shard" : "\(shards.count) shards"), \(state)\n"
             + lines.map { "    \($0)\n" }.joined()
     }
 

@@ -1,6 +1,8 @@
+import LockstepFabric
 import LockstepTesting
 import Testing
 
+@testable import LockstepCluster
 @testable import LockstepShards
 
 @Replicated(key: Int.self)
@@ -22,10 +24,10 @@ struct ShardPlanTests {
         var groupCount = present
         return members.map { count in
             let hosts = ShardPlan.Hosts(count: count, replicas: 3, pollers: pollers)
-            if let next = plan.shardCount(for: hosts, present: present, groupCount: groupCount) {
+            if let next = plan.shardCount(for: hosts, groupCount: groupCount) {
                 present = next
                 groupCount = max(groupCount, next)
-                plan.members = count
+                plan.hosts = hosts
             }
             return present
         }
@@ -46,23 +48,35 @@ struct ShardPlanTests {
     }
 
     @Test(
-        "Three members have one shard again after a fourth has replaced one of them, unless an operator has chosen more"
+        "Three members have one shard again after a fourth has replaced one of them, unless an operator has chosen a number"
     )
     func replacement() {
         #expect(shardCounts(for: [3, 4, 3]) == [1, 4, 1])
         #expect(shardCounts(for: [3, 4, 3], chosen: 8) == [8, 8, 8])
+        #expect(shardCounts(for: [4, 3, 4, 5], chosen: 1) == [1, 1, 1, 1])
     }
 
-    @Test("A limit bounds the shards that Lockstep adds, removes none, and counts anew when it is raised")
-    func limit() {
-        func count(after plan: ShardPlan, present: Int, limit: Int) -> Int? {
-            let hosts = ShardPlan.Hosts(count: 10, replicas: 3, pollers: 1, shardsMax: limit)
-            return plan.shardCount(for: hosts, present: present, groupCount: present)
+    @Test("The same members get another number of shards when their limit or their pollers change")
+    func settings() {
+        let plan = ShardPlan(hosts: ShardPlan.Hosts(count: 6, replicas: 3, pollers: 1, shardsMax: 3))
+        func count(pollers: Int, limit: Int) -> Int? {
+            plan.shardCount(
+                for: ShardPlan.Hosts(count: 6, replicas: 3, pollers: pollers, shardsMax: limit), groupCount: 2)
         }
-        #expect(count(after: ShardPlan(members: 9, shardsMax: 4), present: 3, limit: 4) == 4)
-        #expect(count(after: ShardPlan(members: 10, shardsMax: 4), present: 4, limit: 4) == nil)
-        #expect(count(after: ShardPlan(members: 10, shardsMax: 4), present: 4, limit: 2) == 4)
-        #expect(count(after: ShardPlan(members: 10, shardsMax: 4), present: 4, limit: 12) == 10)
+        #expect(count(pollers: 1, limit: 3) == nil)
+        #expect(count(pollers: 1, limit: 1) == 1)
+        #expect(count(pollers: 2, limit: 3) == 3)
+        #expect(count(pollers: 2, limit: 12) == 4)
+    }
+
+    @Test("A reader gets no replicas, so it does not count as a member that shares the keys")
+    func reader() {
+        let members = [NodeRole.member, .member, .member, .reader].enumerated().map { rank, role in
+            ClusterView.Member(
+                name: "n\(rank)", rank: rank, incarnation: UInt64(rank), processID: 1, traits: NodeTraits(role, [:]),
+                regionSize: 1 << 20, peer: Peer(rank))
+        }
+        #expect(ShardPlan.Hosts(members, .replicas(3), shardsMax: 8).evenShards == 1)
     }
 
     private func host(on node: Node) async throws -> Counter.Sharded {

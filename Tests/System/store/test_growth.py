@@ -3,6 +3,7 @@
 import collections
 import contextlib
 import json
+import time
 
 from harness.history import History
 from harness.processes import run_lockstep
@@ -37,6 +38,17 @@ def test_three_nodes_keep_all_keys_in_one_shard_whatever_the_limit():
     with Store("--shards=12") as store:
         assert store.connect(0)("SET", "a", 1) == "OK"
         wait_for_share(store, shards=1)
+
+
+def test_a_node_remembers_the_limit_of_its_shards():
+    with Store("--replicas=1", "--shards=2") as store:
+        until(lambda: replica_counts(store).total() == 2, "the store has two shards")
+        store.kill(*store.nodes)
+        store.options = []
+        store.start_all()
+        # Lockstep would choose three shards ten seconds after the start.
+        time.sleep(15)
+        assert replica_counts(store).total() == 2
 
 
 def test_nine_nodes_have_equal_shares_and_a_tenth_node_takes_its_share_under_load(tmp_path):

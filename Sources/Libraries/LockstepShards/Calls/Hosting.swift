@@ -112,9 +112,7 @@ extension Node {
             guard (1...ShardMap.shardsMax).contains(limit) else { throw LockstepError.badShardCount(limit) }
             // Members that host the actor in different views would choose different numbers, so it begins with one shard.
             firstCount = 1
-            if limit > 1 {
-                planner = ShardPlanner(node: configuration.name, placement: placement, shardsMax: limit, tuning: tuning)
-            }
+            planner = ShardPlanner(node: configuration.name, placement: placement, shardsMax: limit, tuning: tuning)
         }
         let shards = try await Shards.host(
             name, count: firstCount, existing: existing, planner: planner, on: self, options, tuning, make

@@ -146,6 +146,7 @@ distributed actor ShardMap: ClientAware, ChecksBeforeChanging {
     distributed func resize(to count: Int, among members: Int, byOperator: Bool) throws {
         if let reason = state.halt { throw LockstepError.inconsistent(id.group, reason) }
         guard epoch > 0, (1...Self.shardsMax).contains(count) else { throw LockstepError.badShardCount(count) }
+        guard byOperator || !state.plan.isOperatorsChoice else { return }
         // A slot's next move is ordered only after its last move is complete.
         guard orders.isEmpty else {
             guard count != state.count else { return }
@@ -167,11 +168,8 @@ distributed actor ShardMap: ClientAware, ChecksBeforeChanging {
         }
     }
 
-    /// Records that the number of shards suits a number of members and a limit.
-    distributed func notePlanned(members: Int, shardsMax: Int) {
-        state.plan.members = members
-        state.plan.shardsMax = shardsMax
-    }
+    /// Records that the number of shards suits some members.
+    distributed func notePlanned(for hosts: ShardPlan.Hosts) { state.plan.hosts = hosts }
 
     /// Returns the time that each source of a resize waits between two parts.
     ///

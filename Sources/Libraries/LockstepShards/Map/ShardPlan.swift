@@ -3,21 +3,19 @@
 /// Each shard has an order of its own, and an update of keys in two shards needs a transaction. So the rule takes the fewest shards
 /// that give every member the same share: one on three members with three replicas, two on six, and ten on ten.
 struct ShardPlan: Codable, Sendable, Equatable {
-    /// The number of members.
-    var members = 0
-    /// The value of ``Hosts/shardsMax``.
-    var shardsMax = ShardMap.shardsMax
-    /// True if an operator has chosen the present number of shards. Lockstep then only adds shards.
+    /// Nil until Lockstep has chosen a number.
+    var hosts: Hosts?
+    /// True once an operator has chosen a number. Lockstep then no longer changes it.
     var isOperatorsChoice = false
 
-    /// The members that host the actor.
-    struct Hosts: Equatable {
+    /// The members that share the actor's keys.
+    struct Hosts: Codable, Sendable, Equatable {
         let count: Int
         /// The number of replicas that each shard should have.
         let replicas: Int
         /// The least number of pollers of a member. Each poller runs shards of its own.
         let pollers: Int
-        /// The number of shards beyond which Lockstep adds none.
+        /// The most shards that Lockstep may choose.
         var shardsMax = ShardMap.shardsMax
 
         /// True if every member has every key.
@@ -31,26 +29,22 @@ struct ShardPlan: Codable, Sendable, Equatable {
         }
     }
 
+    /// Returns true if there are fewer members than at the last choice.
+    func hasShrunk(to present: Hosts) -> Bool { hosts.map { present.count < $0.count } == true }
+
     /// Returns the number of shards that some members need; nil if the plan stays as it is.
     ///
-    /// A failure moves no keys between shards: fewer members get fewer shards only when each of them has all keys.
+    /// Fewer members get fewer shards only when each of them has all keys, so that most failures move no keys between shards.
     ///
-    /// - Parameters:
-    ///   - present: The number of shards that have slots.
-    ///   - groupCount: That number together with the emptied shards. Their replicas are spread like any others, so a growth fills them.
-    func shardCount(for hosts: Hosts, present: Int, groupCount: Int) -> Int? {
-        guard hosts.count != members || hosts.shardsMax != shardsMax else { return nil }
-        return unlimitedCount(for: hosts, present: present, groupCount: groupCount).map {
-            min($0, max(hosts.shardsMax, present))
-        }
-    }
-
-    private func unlimitedCount(for hosts: Hosts, present: Int, groupCount: Int) -> Int? {
-        if hosts.haveAllKeys { return isOperatorsChoice ? present : hosts.evenShards }
-        guard hosts.count >= members else { return nil }
-        // With a shard for each member, the shares differ by one replica in `hosts.replicas` at most.
-        if groupCount >= hosts.count * hosts.pollers { return groupCount }
-        let even = hosts.evenShards
-        return (groupCount + even - 1) / even * even
+    /// - Parameter groupCount: The number of shards, including the emptied ones. Their replicas are spread like any others, so a growth
+    ///   fills them.
+    func shardCount(for present: Hosts, groupCount: Int) -> Int? {
+        guard !isOperatorsChoice, present != hosts else { return nil }
+        let even = present.evenShards
+        if present.haveAllKeys { return min(even, present.shardsMax) }
+        guard !hasShrunk(to: present) else { return nil }
+        // With a shard for each member, the shares differ by one replica in `present.replicas` at most.
+        let hasEnough = groupCount >= present.count * present.pollers
+        return min(hasEnough ? groupCount : (groupCount + even - 1) / even * even, present.shardsMax)
     }
 }

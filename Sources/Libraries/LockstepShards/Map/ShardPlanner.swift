@@ -17,6 +17,7 @@ package struct ShardPlanner: Sendable {
         var seen: ShardPlan.Hosts?
         var seenSince = now()
         var isPlanned = false
+        var retryPause = tuning.growthDelay
         repeat {
             let members = group.members
             let hosts = ShardPlan.Hosts(members, placement, shardsMax: shardsMax)
@@ -24,6 +25,7 @@ package struct ShardPlanner: Sendable {
                 seen = hosts
                 seenSince = now()
                 isPlanned = false
+                retryPause = tuning.growthDelay
             }
             guard !isPlanned, members.first?.name == node else { continue }
             do {
@@ -35,7 +37,8 @@ package struct ShardPlanner: Sendable {
                 group.logger?.error(
                     "the number of an actor's shards cannot follow the members, and is tried again later",
                     metadata: ["group": "\(group.id)", "reason": "\(error)"])
-                await sleepUnlessCancelled(for: tuning.shrinkDelay)
+                await sleepUnlessCancelled(for: retryPause)
+                retryPause = min(retryPause * 2, tuning.shrinkDelay)
             }
         } while await sleepUnlessCancelled(for: tuning.growthDelay / Self.looksPerDelay)
     }
@@ -46,28 +49,30 @@ package struct ShardPlanner: Sendable {
     {
         let summary = try await control.summary()
         let plan = summary.plan
-        guard let count = plan.shardCount(for: hosts, present: summary.count, groupCount: summary.groupCount) else {
-            return true
-        }
-        let delay = hosts.count >= plan.members ? tuning.growthDelay : tuning.shrinkDelay
+        guard let count = plan.shardCount(for: hosts, groupCount: summary.groupCount) else { return true }
+        let delay = plan.hasShrunk(to: hosts) ? tuning.shrinkDelay : tuning.growthDelay
         // A new actor has few keys to move, so it does not wait.
-        guard duration >= delay || plan.members == 0 else { return false }
+        guard duration >= delay || plan.hosts == nil else { return false }
+        // A new member may only replace the member that is leaving.
+        guard try await !control.map.group.hasLeavingMember() else { return false }
         if count != summary.count || !summary.layout.moves(toShards: count).isEmpty {
             control.map.group.logger?.notice(
-                "an actor is resized for its members",
+                "an actor is about to be resized for its members",
                 metadata: ["group": "\(control.map.group.id)", "members": "\(hosts.count)", "shards": "\(count)"])
             try await control.resize(to: count, byOperator: false)
         }
-        try await control.map.notePlanned(members: hosts.count, shardsMax: hosts.shardsMax)
+        try await control.map.notePlanned(for: hosts)
         return true
     }
 }
 
 extension ShardPlan.Hosts {
-    fileprivate init(_ members: [ClusterView.Member], _ placement: ReplicaPlacement, shardsMax: Int) {
+    init(_ members: [ClusterView.Member], _ placement: ReplicaPlacement, shardsMax: Int) {
         // A placement without a number of replicas gets one shard for each poller.
         let replicas = placement.plan.replicaCount ?? .max
-        let pollers = members.map(\.traits.pollers).min() ?? 1
-        self.init(count: members.count, replicas: replicas, pollers: pollers, shardsMax: shardsMax)
+        // Readers get replicas only while the other members are too few.
+        let voters = members.filter(\.role.mayVote)
+        let pollers = voters.map(\.traits.pollers).min() ?? 1
+        self.init(count: voters.count, replicas: replicas, pollers: pollers, shardsMax: shardsMax)
     }
 }

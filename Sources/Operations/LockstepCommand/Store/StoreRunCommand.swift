@@ -12,8 +12,8 @@ import LockstepLog
 import LockstepPipelines
 import LockstepRedis
 import LockstepSettings
-import LockstepStorage
 import LockstepShards
+import LockstepStorage
 import LockstepStore
 import LockstepStreams
 import Logging
@@ -68,7 +68,7 @@ struct StoreRunCommand: AsyncParsableCommand {
 
     @Option(
         help:
-            "The most shards into which the store divides its keys as nodes join, the same on all nodes. By default 1, and no limit with --replicas."
+            "The most shards into which the store divides its keys as nodes join, the same on all nodes. By default the limit of the last start, or else 1, or no limit with --replicas."
     )
     var shards: Int?
 
@@ -219,6 +219,7 @@ struct StoreRunCommand: AsyncParsableCommand {
         guard configuration.role != .witness else { return try await node.run() }
         try await hostCoordination(on: node)
         let replicas = try remembered(replicas, as: "replicas")
+        let shards = try remembered(shards, as: "shards")
         var options = GroupOptions(durability: .everyMember)
         if try remembered(onDisk ? 1 : nil, as: "on-disk") != nil { options.keyedStorage = .disk }
         let placement: ReplicaPlacement = replicas.map { .replicas($0, atLeast: 1) } ?? .everyone
@@ -291,7 +292,7 @@ struct StoreRunCommand: AsyncParsableCommand {
     }
 
     /// Returns the value of an option, or else that of the last start. Otherwise a restart without the option would copy every shard to
-    /// every node, or remove the past of the files.
+    /// every node, split the keys, or remove the past of the files.
     private func remembered(_ value: Int?, as option: String) throws -> Int? {
         let path = "\(directory)/\(option)"
         guard let value else {

@@ -18,7 +18,7 @@ extension Node {
         options: GroupOptions = GroupOptions(durability: .everyMember)
     ) async throws -> Namespace {
         // Only in a single shard can a script use keys that it has not declared.
-        let usual: ShardCount = placement.plan.isEveryone ? .atMost(1) : .automatic
+        let usual: ShardCount = placement.plan.isEveryone ? .exactly(1) : .automatic
         return try await namespace(
             name, shards: shardsMax.map(ShardCount.atMost) ?? usual, placement: placement, options: options)
     }

@@ -6,6 +6,11 @@ extension Group {
         self.init(other.way, other.consistency)
     }
 
+    /// Returns true if a member hands its replicas over in order to leave. Only a member can ask.
+    package func hasLeavingMember() async throws -> Bool {
+        try await channel.onPoller { loop, _ in !loop.catalogue.state.leaving.isEmpty }
+    }
+
     /// Runs a query of a member, and returns its answered reply. Returns nil, and runs nothing, for any other handle.
     ///
     /// - Throws: The reason why the query was not sent.

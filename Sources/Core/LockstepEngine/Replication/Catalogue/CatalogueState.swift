@@ -23,7 +23,7 @@ package struct CatalogueState: Codable, Sendable {
     /// The members that host all groups of their release, by incarnation. A member says so only if it lacks a group.
     package private(set) var complete: Set<UInt64> = []
     /// The members that are about to leave, by incarnation. A resize may still make them host groups.
-    private var leaving: Set<UInt64> = []
+    private(set) var leaving: Set<UInt64> = []
     private var placedCount = 0
     /// The replicas of the groups that have a number of replicas.
     private var loads = ReplicaLoads()
