@@ -124,11 +124,21 @@ package final class SendQueue: Sendable {
             note(deadline: caller.deadline)
             // The newest spare reply is in the cache. A task that pipelines still holds it, and has let go of the
             // oldest.
-            let reply = PendingReply.reusing(caller.interest == .now ? spare.popLast() : spare.popFirst())
+            let reply = PendingReply.reusing(caller.interest == .now ? spare.popLast() : takeOldestSpare())
             reply.deadline = caller.deadline
             if let interceptor = caller.interceptor { reply.intercept(with: interceptor) }
             sampler.offer(reply)
             return reply
+        }
+
+        /// Leaves a reply that its task still holds, while there is room. A pipeline would otherwise discard each reply just too early.
+        @inline(__always)
+        private mutating func takeOldestSpare() -> PendingReply? {
+            let isFull = spare.count >= WaitingCallers.spareMax
+            guard var oldest = spare.popFirst() else { return nil }
+            if isKnownUniquelyReferenced(&oldest) || isFull { return oldest }
+            spare.prepend(oldest)
+            return nil
         }
 
         /// The callers of committed messages that the poller has not taken.

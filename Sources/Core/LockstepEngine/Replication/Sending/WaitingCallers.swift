@@ -46,7 +46,7 @@ package final class WaitingCallers: @unchecked Sendable {
     package typealias Entry = (number: UInt64, waiting: InFlight)
 
     /// The limit of replies that are kept for reuse: about 600 KB.
-    private static var spareMax: Int { 4096 }
+    static var spareMax: Int { 4096 }
 
     /// The callers of sent messages, in delivery order.
     @exclusivity(unchecked) private var sent: Deque<Entry> = []
