@@ -169,13 +169,13 @@ def main():
     parser = option_parser("store", __doc__, seconds=1)
     parser.add_argument("--values", type=positive(int), default=1_000_000, help="the number of values for the memory and the snapshot")
     parser.add_argument("--tcp", action="store_true", help="let the nodes talk by TCP, as between hosts, and not by shared memory")
-    parser.add_argument("--shards", type=positive(int), default=1, help="the number of shards")
+    parser.add_argument("--shards", type=positive(int), default=1, help="the number of shards, where the store itself would choose one")
     parser.add_argument("--rates-only", action="store_true", help="leave out the failover, the memory and the snapshot")
     options = parser.parse_args()
     options.keys = min(options.values, KEYS_MAX)
 
     report = Report()
-    with (TCPStore if options.tcp else Store)(f"--shards={options.shards}") as store:
+    with (TCPStore if options.tcp else Store)(f"--exact-shards={options.shards}") as store:
         fill(store.ports[0], options.keys)
         with valkey.durable_primary() as peer:
             fill(peer.port, options.keys)

@@ -64,8 +64,9 @@ final class Server {
         await dispatcher.learnLayout()
     }
 
-    /// True if the store answers cluster clients.
-    var isCluster: Bool { dispatcher.hasSeveralShards || settings[.clusterEnabled] == "yes" }
+    /// True if the store answers cluster clients. The number of shards has no say, because it changes as nodes join, and some
+    /// clients refuse commands with several keys once they have found a cluster.
+    var isCluster: Bool { settings[.clusterEnabled] == "yes" }
 
     var passwordHash: ByteString? { configuration.password.map { ByteString($0).sha256 } }
 

@@ -191,15 +191,17 @@ struct ServerTests {
         }
     }
 
-    @Test("With one shard the store is no cluster, and a script that a transaction loads is known in all later shards")
+    @Test(
+        "A resize does not turn the store into a cluster, and a script that a transaction loads is known in all later shards"
+    )
     func clusterMode() async throws {
         try await withStore { store in
             let client = store.clients[0]
+            try await store.namespaces[0].resize(toShards: 4)
             for command in ["CLUSTER SLOTS", "READONLY"] {
                 #expect(try await client(command) == "-ERR This instance has cluster support disabled")
             }
-            try await store.namespaces[0].resize(toShards: 4)
-            #expect(try await client("READONLY") == "OK")
+            #expect(try await client("CONFIG SET cluster-enabled yes", "READONLY") == "OK")
             for name in ["a", "b", "c", "d"] {
                 let reply = try await client("MULTI", "SCRIPT LOAD return'\(name)'", "GET \(name)", "EXEC")
                 for key in ["a", "b", "c", "d"] {
@@ -284,6 +286,7 @@ struct ServerTests {
             #expect(try await store.clients[1]("DBSIZE") == "1000")
             #expect(try await store.clients[1]("KEYS key99?").split(separator: ",").count == 10)
             for name in names.prefix(12) { #expect(try await store.clients[2]("EVALSHA \(hash) 1 \(name)") == name) }
+            #expect(try await store.clients[1]("CONFIG SET cluster-enabled yes") == "OK")
             #expect(try await store.clients[1]("CLUSTER SLOTS").split(separator: "127.0.0.1").count == 5)
             #expect(try await store.clients[2]("FLUSHALL", "DBSIZE") == "0")
         }

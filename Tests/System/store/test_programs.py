@@ -58,6 +58,7 @@ def test_the_cache_of_django_works_while_a_node_is_killed(url):
 
 def test_a_cluster_client_finds_all_nodes_and_reaches_all_shards():
     with Store("--exact-shards=6") as store:
+        store.connect(0)("CONFIG", "SET", "cluster-enabled", "yes")
         client = redis.RedisCluster.from_url(f"redis://127.0.0.1:{store.ports[0]}")
         for number in range(300):
             assert client.set(f"key{number}", number)

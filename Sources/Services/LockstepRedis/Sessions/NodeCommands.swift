@@ -132,7 +132,7 @@ extension Session {
         // The latency monitor is always off.
         case "latency": if arguments.accept("RESET") { reply.integer(0) } else { reply.array(0) }
         case "readonly", "readwrite", "asking":
-            try await checkClusterMode()
+            try checkClusterMode()
             reply.ok()
         default:
             let adds = !command.name.hasSuffix("unsubscribe")

@@ -8,17 +8,19 @@ extension Session {
         let id: String
         let address: NodeAddress
         var slots: [Range<Int>] = []
+
+        var slotCount: Int { slots.reduce(0) { $0 + $1.count } }
     }
 
-    /// Throws while the store has only ever had one shard, unless `cluster-enabled` is set. Some clients switch to their cluster mode if these commands succeed.
-    func checkClusterMode() async throws {
-        guard !server.isCluster, try await server.dispatcher.runner.shardCount == 1 else { return }
+    /// Throws unless `cluster-enabled` is set. Some clients switch to their cluster mode if these commands succeed.
+    func checkClusterMode() throws {
+        guard !server.isCluster else { return }
         throw CommandError("This instance has cluster support disabled")
     }
 
     func describeCluster(_ arguments: inout Arguments) async throws {
         let action = try arguments.next().uppercased
-        if action != "KEYSLOT" { try await checkClusterMode() }
+        if action != "KEYSLOT" { try checkClusterMode() }
         let ownID = Self.id(ofNode: server.node.configuration.name)
         switch action {
         case "KEYSLOT": reply.integer(try arguments.next().keyPosition.slot)
@@ -62,7 +64,7 @@ extension Session {
     /// Returns the 40 hexadecimal digits that clients expect as the name of a node.
     static func id(ofNode name: String) -> String { ByteString(name).sha1.description }
 
-    /// Returns the servers of all nodes. Each shard's slots go to one of its replicas, and all nodes choose the same one.
+    /// Returns the servers of all nodes. Each run of slots goes to the replica that has the fewest slots so far, so all nodes choose the same one.
     private func endpoints() async throws -> [Endpoint] {
         let addresses = try await server.broadcaster.group.addresses()
         let members = server.broadcaster.group.group.members.filter { addresses[$0.incarnation] != nil }.sorted {
@@ -74,7 +76,9 @@ extension Session {
         for (slots, shard) in try await server.dispatcher.runner.layout where !members.isEmpty {
             let replicas = try await server.dispatcher.shard(shard).replicas.map(\.incarnation)
             let candidates = members.indices.filter { replicas.contains(members[$0].incarnation) }
-            endpoints[candidates.isEmpty ? 0 : candidates[shard % candidates.count]].slots.append(slots)
+            let leastLoaded = candidates.min { endpoints[$0].slotCount < endpoints[$1].slotCount }
+            // Any node accepts the keys of a shard whose replicas have no server.
+            endpoints[leastLoaded ?? 0].slots.append(slots)
         }
         return endpoints
     }

@@ -183,7 +183,7 @@ extension Session {
                 "latency-monitor-threshold": "0",
                 "port": "\(server.port)", "maxclients": "\(server.configuration.effectiveConnectionsMax)",
                 "proto-max-bulk-len": "\(CommandRunner.argumentBytesMax)",
-            ].merging(server.dispatcher.hasSeveralShards ? [Parameter.clusterEnabled.rawValue: "yes"] : [:]) { $1 }
+            ]
         }
     }
 
