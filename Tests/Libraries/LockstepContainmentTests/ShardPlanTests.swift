@@ -3,7 +3,7 @@ import LockstepTesting
 import Testing
 
 @testable import LockstepCluster
-@testable import LockstepShards
+@_spi(Services) @testable import LockstepShards
 
 @Replicated(key: Int.self)
 private distributed actor Counter {

@@ -5,7 +5,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
-@testable import LockstepShards
+@_spi(Services) @testable import LockstepShards
 
 /// An element of a list. Encoding or decoding a slow element takes until the test has made further writes.
 struct Grain: Codable, Sendable {

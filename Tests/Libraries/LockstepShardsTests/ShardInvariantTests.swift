@@ -3,7 +3,7 @@ import Testing
 
 @testable import Lockstep
 @testable import LockstepEngine
-@testable import LockstepShards
+@_spi(Services) @testable import LockstepShards
 
 extension Node {
     /// Hosts an actor in shards that check their invariants after each step. A violation fails the running test.

@@ -2,7 +2,7 @@ import Dispatch
 import Glibc
 import Lockstep
 import LockstepRedis
-import LockstepShards
+@_spi(Services) import LockstepShards
 import LockstepTesting
 import Testing
 

@@ -12,13 +12,20 @@ private enum ShardDefaults {
 }
 
 /// The number of an actor's shards.
-package enum ShardCount: Sendable {
+@_spi(Services)
+public enum ShardCount: Sendable {
     /// The actor begins with this number, and only an operator changes it.
     case exactly(Int)
     /// Lockstep chooses the number for the members, up to a limit.
     case atMost(Int)
 
-    package static let automatic = atMost(ShardMap.shardsMax)
+    /// Lockstep chooses the number for the members.
+    public static let automatic = atMost(ShardMap.shardsMax)
+}
+
+extension ReplicaPlacement {
+    /// True if every member has a replica, so that further shards spread no keys.
+    @_spi(Services) public var isEveryone: Bool { plan.isEveryone }
 }
 
 extension Node {
@@ -90,8 +97,21 @@ extension Node {
             tuning: ShardTuning(), performing: perform, make)
     }
 
-    /// Hosts an actor in shards, with the settings that only services and tests change.
-    package func host<Replica: ReplicatedActor>(
+    /// Hosts an actor in shards whose number Lockstep may choose up to a limit.
+    ///
+    /// See ``host(_:shards:placement:options:_:)`` for the other parameters and the errors.
+    @_spi(Services)
+    public func host<Replica: ReplicatedActor>(
+        _ name: GroupID, shardCount: ShardCount, placement: ReplicaPlacement, options: GroupOptions,
+        _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
+    ) async throws -> Replica.Sharded where Replica.Sharded: ShardedHandle<Replica>, Replica.Effect == Never {
+        try await host(
+            name, shards: shardCount, placement: placement, options: options, tuning: ShardTuning(),
+            performing: { _, _ in }, make)
+    }
+
+    /// Hosts an actor in shards, with the settings that only tests change.
+    func host<Replica: ReplicatedActor>(
         _ name: GroupID, shards count: ShardCount, placement: ReplicaPlacement, options: GroupOptions,
         tuning: ShardTuning,
         performing perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void,

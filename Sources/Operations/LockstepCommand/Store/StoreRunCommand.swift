@@ -12,7 +12,6 @@ import LockstepLog
 import LockstepPipelines
 import LockstepRedis
 import LockstepSettings
-import LockstepShards
 import LockstepStorage
 import LockstepStore
 import LockstepStreams
@@ -225,8 +224,7 @@ struct StoreRunCommand: AsyncParsableCommand {
         let placement: ReplicaPlacement = replicas.map { .replicas($0, atLeast: 1) } ?? .everyone
         let namespace =
             if let exactShards {
-                try await node.namespace(
-                    Namespace.defaultName, shards: .exactly(exactShards), placement: placement, options: options)
+                try await node.namespace(exactShards: exactShards, placement: placement, options: options)
             } else {
                 try await node.namespace(shardsMax: shards, placement: placement, options: options)
             }

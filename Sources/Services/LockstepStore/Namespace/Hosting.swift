@@ -18,16 +18,19 @@ extension Node {
         options: GroupOptions = GroupOptions(durability: .everyMember)
     ) async throws -> Namespace {
         // Only in a single shard can a script use keys that it has not declared.
-        let usual: ShardCount = placement.plan.isEveryone ? .exactly(1) : .automatic
+        let usual: ShardCount = placement.isEveryone ? .exactly(1) : .automatic
         return try await namespace(
-            name, shards: shardsMax.map(ShardCount.atMost) ?? usual, placement: placement, options: options)
+            name, shards: shardsMax.map(ShardCount.atMost) ?? usual, placement: placement, options: options,
+            reportViolation: nil)
     }
 
-    /// Hosts a namespace that may begin with an exact number of shards.
-    package func namespace(
-        _ name: String, shards: ShardCount, placement: ReplicaPlacement, options: GroupOptions
-    ) async throws -> Namespace {
-        try await namespace(name, shards: shards, placement: placement, options: options, reportViolation: nil)
+    /// Hosts the default namespace, which begins with an exact number of shards.
+    package func namespace(exactShards: Int, placement: ReplicaPlacement, options: GroupOptions) async throws
+        -> Namespace
+    {
+        try await namespace(
+            Namespace.defaultName, shards: .exactly(exactShards), placement: placement, options: options,
+            reportViolation: nil)
     }
 
     /// Hosts a namespace whose shards check their invariants if a test passes `reportViolation`.
@@ -46,10 +49,9 @@ extension Node {
         feedOptions.allowedAtMemoryLimit = ["note", "noteGap"]
         let feed = try await host(Feed.group(of: name), options: feedOptions) { Feed(actorSystem: $0) }
         let statistics = ReplicaStatistics()
-        let shards = try await host(
-            GroupID(name), shards: shards, placement: placement, options: shardOptions, tuning: ShardTuning(),
-            performing: { _, _ in },
-            { try StoreShard(actorSystem: $0, statistics: statistics, reportViolation: reportViolation) })
+        let shards = try await host(GroupID(name), shardCount: shards, placement: placement, options: shardOptions) {
+            try StoreShard(actorSystem: $0, statistics: statistics, reportViolation: reportViolation)
+        }
         var namespace = Namespace(name, shards) { feed }
         namespace.isDurable = options.durability != .inMemory
         namespace.isOnDisk = options.keyedStorage != .memory
