@@ -165,7 +165,9 @@ struct CallTests {
                 var bytes = writer.bytes
                 bytes[place] ^= 1 << bit
                 let header = bytes.withUnsafeBytes { CallHeader($0) }
-                #expect(header == nil || header?.kind != .call)
+                let isGenerationFlag = place == 5 && bit == 7
+                #expect((header?.kind == .call) == isGenerationFlag)
+                #expect((header?.generation != nil) == isGenerationFlag)
             }
         }
         for count in 0..<16 { #expect(Array(writer.bytes.prefix(count)).withUnsafeBytes { CallHeader($0) } == nil) }

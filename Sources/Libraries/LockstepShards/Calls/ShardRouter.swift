@@ -71,6 +71,7 @@ final class ShardRouter: Sendable {
     private struct Lane {
         /// Nil before the first batch, and always in a client.
         var direct: DirectCalls?
+        var senders: (awaited: DirectCalls.Sender, pipelined: DirectCalls.Sender)?
         /// The generation that the shard has last named.
         var generation: UInt16 = 0
         /// The direct calls that the shard has refused, in their order. They are routed when no direct call is in flight.
@@ -190,20 +191,23 @@ final class ShardRouter: Sendable {
         try Task.checkCancellation()
         // A batch has no tracing context, and a method must not see one only at times.
         if CallBaggage.current() == nil,
-            let (direct, generation) = state.withLock({ countDirectCall(for: keys, isAwaited: isAwaited, &$0) }),
-            let reply = await direct.begin(method, in: generation, by: deadline, isAwaited: isAwaited, arguments)
+            let (sender, generation) = state.withLock({ countDirectCall(for: keys, isAwaited: isAwaited, &$0) }),
+            let reply = await sender.begin(method, in: generation, by: deadline, arguments)
         {
             return reply
         }
         return try await submit(EncodedCall(method, arguments), keys, by: deadline, isAwaited: isAwaited)
     }
 
-    /// Counts a direct call, and returns its shard's calls and generation; nil if the call has to be routed.
-    private func countDirectCall(for keys: NamedKeys, isAwaited: Bool, _ state: inout State) -> (DirectCalls, UInt16)? {
+    /// Counts a direct call, and returns its sender and its generation; nil if the call has to be routed.
+    private func countDirectCall(for keys: NamedKeys, isAwaited: Bool, _ state: inout State) -> (
+        DirectCalls.Sender, UInt16
+    )? {
         guard !state.owners.isEmpty, keys.first != nil else { return nil }
         let slot = keys.firstSlot
         let shard = state.owners[slot]
-        guard let direct = state.direct(of: slot), !direct.isDraining, direct.channel.sendsItself,
+        guard let direct = state.direct(of: slot), let senders = state.lanes[Int(shard)].senders, !direct.isDraining,
+            direct.channel.sendsItself,
             keys.allSlotsSatisfy({ state.owners[$0] == shard && !state.routes($0) })
         else { return nil }
         // A load that mixes both ways would wait for its direct calls before each routed call. The later calls of a pipeline often name
@@ -211,16 +215,16 @@ final class ShardRouter: Sendable {
         let expectsRoutedCalls = isAwaited ? !state.gates.isEmpty || !state.held.isEmpty : state.calls > 0
         guard !direct.isIdle || !expectsRoutedCalls else { return nil }
         direct.noteBegun()
-        return (direct, state.lanes[Int(shard)].generation)
+        return (isAwaited ? senders.awaited : senders.pipelined, state.lanes[Int(shard)].generation)
     }
 
     /// Answers a direct call that has failed, or keeps it for a batch if the shard has refused it.
-    func note(_ failure: any Error, of reply: PendingReply, at shard: Int) {
+    func note(_ failure: any Error, of reply: PendingReply, isAwaited: Bool, at shard: Int) {
         guard case .refused(let generation, let call, let keys)? = failure as? Redirection else {
             return reply.answer(with: outcome(after: failure, at: shard))
         }
         let routed = Routed(
-            call, NamedKeys(keys), hasGates: injectedBug != .pipeline, deadline: reply.deadline, isAwaited: false,
+            call, NamedKeys(keys), hasGates: injectedBug != .pipeline, deadline: reply.deadline, isAwaited: isAwaited,
             reply: reply)
         change { state in
             setAlarm(by: routed.deadline, &state)
@@ -438,6 +442,10 @@ final class ShardRouter: Sendable {
                     // A new task goes on, on the group's poller.
                     return change { state in
                         state.lanes[shard].direct = direct
+                        state.lanes[shard].senders = (
+                            DirectCalls.Sender(of: direct, isAwaited: true),
+                            DirectCalls.Sender(of: direct, isAwaited: false)
+                        )
                         state.woken.append((shard, direct))
                     }
                 }
