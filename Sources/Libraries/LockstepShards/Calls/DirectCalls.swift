@@ -20,9 +20,6 @@ final class DirectCalls: Sendable {
         self.router = router
     }
 
-    /// The executor of the shard's poller.
-    var executor: any TaskExecutor { channel.executor }
-
     /// True while no call may begin, because the router waits for the calls in flight.
     var isDraining: Bool { drains.load(ordering: .sequentiallyConsistent) }
 

@@ -347,7 +347,9 @@ final class ShardRouter: Sendable {
         // Detached, so that the calls of other tasks do not get the tracing context of this one.
         for (shard, direct) in woken {
             if let direct {
-                Task.detached(executorPreference: direct.executor) { await self.sendAll(to: shard, isOpen: true) }
+                Task.detached(executorPreference: direct.channel.executor) {
+                    await self.sendAll(to: shard, isOpen: true)
+                }
             } else {
                 // A client's thread writes the batch itself, which saves the wake-up of another thread.
                 Task.immediateDetached { await self.sendAll(to: shard, isOpen: false) }

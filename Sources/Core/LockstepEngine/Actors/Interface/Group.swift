@@ -65,9 +65,6 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     /// The group's channel on this member; nil if the handle has no channel, which is the only error of `channel`.
     package var memberChannel: CallChannel? { try? channel }
 
-    /// The executor of the group's poller; nil in a client.
-    package var executor: (any TaskExecutor)? { memberChannel?.executor }
-
     /// The node's logger; nil in a client.
     public var logger: Logger? { memberChannel?.registry.logger }
 
