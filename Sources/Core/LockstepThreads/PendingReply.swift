@@ -34,6 +34,8 @@ package final class PendingReply: @unchecked Sendable {
 
     /// Nil for most calls. Written before the message is sent.
     @exclusivity(unchecked) private var interceptor: (any ReplyInterceptor)?
+    /// True if the task of an intercepted call makes no further call before the outcome. Written with the interceptor.
+    @exclusivity(unchecked) package private(set) var isAwaited = false
     /// True until the interceptor has seen an outcome.
     private let isIntercepting = Atomic<Bool>(false)
 
@@ -117,8 +119,9 @@ package final class PendingReply: @unchecked Sendable {
     package var failure: (any Error)? { isAnswered ? error : nil }
 
     /// Passes the first outcome to an interceptor. No thread may be able to answer yet.
-    package func intercept(with interceptor: any ReplyInterceptor) {
+    package func intercept(with interceptor: any ReplyInterceptor, isAwaited: Bool) {
         self.interceptor = interceptor
+        self.isAwaited = isAwaited
         isIntercepting.store(true, ordering: .relaxed)
     }
 

@@ -1,8 +1,9 @@
 import Glibc
-import LockstepShards
 import LockstepTesting
 import Synchronization
 import Testing
+
+@testable import LockstepShards
 
 /// The kinds of errors that a method can throw.
 enum ThrownKind: String, Codable, CaseIterable {
@@ -144,6 +145,19 @@ struct RoutingTests {
             isStopped.store(false, ordering: .relaxed)
             #expect(try await counts.count([stopped]) == 5002)
         }
+    }
+
+    @Test(
+        "After a refusal, no later refusal lets a shard accept the caller's generation again",
+        arguments: [7, UInt16.max - 1])
+    func generations(present: UInt16) {
+        // This caller has been idle while the number has almost wrapped around.
+        let stale = present &+ 1
+        var state = Shard.State()
+        state.generation = present
+        state.end(stale)
+        state.end(present)
+        #expect(state.generation == stale &+ 1)
     }
 
     @Test("A cancelled caller sends nothing, and holds up no later call")

@@ -7,7 +7,10 @@ import Synchronization
 /// calls first. `docs/internals/models/shards/direct.pml` checks these rules.
 ///
 /// The router's lock guards the beginning of a call and of a drain. A call ends without that lock, so a poller never waits for a caller.
-final class DirectCalls: Sendable {
+final class DirectCalls: ReplyInterceptor {
+    /// The longest wait for room in the ring. A suspended shard makes no room, and must not hold up the task's calls for other shards.
+    private static let roomWait = Duration.milliseconds(100)
+
     let channel: CallChannel
     private let shard: Int
     private weak let router: ShardRouter?
@@ -26,8 +29,30 @@ final class DirectCalls: Sendable {
     /// True if no call is in flight, and no refused call waits for the end of a drain.
     var isIdle: Bool { inFlight.load(ordering: .sequentiallyConsistent) == 0 && !isDraining }
 
-    /// Counts a call, for which ``Sender/begin(_:in:by:_:)`` must follow.
+    /// Counts a call, for which ``begin(_:in:by:isAwaited:_:)`` must follow.
     func noteBegun() { inFlight.add(1, ordering: .relaxed) }
+
+    /// Sends a counted call, and returns its reply; nil if the call was not sent, and has to be routed.
+    nonisolated(nonsending) func begin(
+        _ method: UInt32, in generation: UInt16, by deadline: Int64, isAwaited: Bool,
+        _ arguments: (inout CallArguments) throws -> Void
+    ) async -> PendingReply? {
+        // The routed call meets the same error, unless another member can take it.
+        let reply = try? await channel.begin(
+            method, in: generation, by: deadline, interceptor: self, isAwaited: isAwaited, roomWait: Self.roomWait,
+            arguments)
+        if reply == nil { noteEnded() }
+        return reply
+    }
+
+    func noteSuccess() { noteEnded() }
+
+    func intercept(_ failure: any Error, of reply: PendingReply) {
+        // A node keeps the routers of its actors until it has left.
+        guard let router else { return reply.fail(failure) }
+        router.note(failure, of: reply, at: shard)
+        noteEnded()
+    }
 
     /// Returns true if no call is in flight. Otherwise the calls drain, and the end of the last call tells the router.
     func drain() -> Bool {
@@ -47,43 +72,5 @@ final class DirectCalls: Sendable {
     private func noteEnded() {
         guard inFlight.subtract(1, ordering: .sequentiallyConsistent).newValue == 0, isDraining else { return }
         router?.noteDrained(shard)
-    }
-}
-
-extension DirectCalls {
-    /// Sends the awaited or the pipelined calls, and sees their outcomes. A refused call is routed as the same kind of call.
-    final class Sender: ReplyInterceptor {
-        /// The longest wait for room in the ring. A suspended shard makes no room, and must not hold up the task's calls for other shards.
-        private static let roomWait = Duration.milliseconds(100)
-
-        private let calls: DirectCalls
-        private let isAwaited: Bool
-
-        init(of calls: DirectCalls, isAwaited: Bool) {
-            self.calls = calls
-            self.isAwaited = isAwaited
-        }
-
-        /// Sends a counted call, and returns its reply; nil if the call was not sent, and has to be routed.
-        nonisolated(nonsending) func begin(
-            _ method: UInt32, in generation: UInt16, by deadline: Int64,
-            _ arguments: (inout CallArguments) throws -> Void
-        ) async -> PendingReply? {
-            // The routed call meets the same error, unless another member can take it.
-            let reply = try? await calls.channel.begin(
-                method, in: generation, by: deadline, interceptor: self, isAwaited: isAwaited, roomWait: Self.roomWait,
-                arguments)
-            if reply == nil { calls.noteEnded() }
-            return reply
-        }
-
-        func noteSuccess() { calls.noteEnded() }
-
-        func intercept(_ failure: any Error, of reply: PendingReply) {
-            // A node keeps the routers of its actors until it has left.
-            guard let router = calls.router else { return reply.fail(failure) }
-            router.note(failure, of: reply, isAwaited: isAwaited, at: calls.shard)
-            calls.noteEnded()
-        }
     }
 }

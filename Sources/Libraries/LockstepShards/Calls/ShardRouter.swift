@@ -54,10 +54,10 @@ final class ShardRouter: Sendable {
         @exclusivity(unchecked) var isDropped = false
 
         init(
-            _ call: EncodedCall, _ keys: NamedKeys, hasGates: Bool, deadline: Int64, isAwaited: Bool,
+            _ call: EncodedCall, _ keys: NamedKeys, deadline: Int64, isAwaited: Bool, bug: ShardBug?,
             reply: PendingReply = PendingReply()
         ) {
-            let slots = keys.others.isEmpty || !hasGates ? [] : keys.sorted.map(Slot.of).withoutRepeats
+            let slots = keys.others.isEmpty || bug == .pipeline ? [] : keys.sorted.map(Slot.of).withoutRepeats
             self.isAwaited = isAwaited
             self.call = call
             slot = keys.firstSlot
@@ -71,7 +71,6 @@ final class ShardRouter: Sendable {
     private struct Lane {
         /// Nil before the first batch, and always in a client.
         var direct: DirectCalls?
-        var senders: (awaited: DirectCalls.Sender, pipelined: DirectCalls.Sender)?
         /// The generation that the shard has last named.
         var generation: UInt16 = 0
         /// The direct calls that the shard has refused, in their order. They are routed when no direct call is in flight.
@@ -138,7 +137,8 @@ final class ShardRouter: Sendable {
 
         /// Returns true if a routed call that names a slot has no outcome yet.
         func routes(_ slot: Int) -> Bool {
-            passed[slot] > 0 || hasGate(at: slot) || !heldSlots.isEmpty && heldSlots.contains(slot)
+            guard calls > 0 else { return false }
+            return passed[slot] > 0 || hasGate(at: slot) || !heldSlots.isEmpty && heldSlots.contains(slot)
         }
 
         func direct(of slot: Int) -> DirectCalls? {
@@ -191,23 +191,20 @@ final class ShardRouter: Sendable {
         try Task.checkCancellation()
         // A batch has no tracing context, and a method must not see one only at times.
         if CallBaggage.current() == nil,
-            let (sender, generation) = state.withLock({ countDirectCall(for: keys, isAwaited: isAwaited, &$0) }),
-            let reply = await sender.begin(method, in: generation, by: deadline, arguments)
+            let (direct, generation) = state.withLock({ countDirectCall(for: keys, isAwaited: isAwaited, &$0) }),
+            let reply = await direct.begin(method, in: generation, by: deadline, isAwaited: isAwaited, arguments)
         {
             return reply
         }
         return try await submit(EncodedCall(method, arguments), keys, by: deadline, isAwaited: isAwaited)
     }
 
-    /// Counts a direct call, and returns its sender and its generation; nil if the call has to be routed.
-    private func countDirectCall(for keys: NamedKeys, isAwaited: Bool, _ state: inout State) -> (
-        DirectCalls.Sender, UInt16
-    )? {
+    /// Counts a direct call, and returns the calls of its shard and its generation; nil if the call has to be routed.
+    private func countDirectCall(for keys: NamedKeys, isAwaited: Bool, _ state: inout State) -> (DirectCalls, UInt16)? {
         guard !state.owners.isEmpty, keys.first != nil else { return nil }
         let slot = keys.firstSlot
         let shard = state.owners[slot]
-        guard let direct = state.direct(of: slot), let senders = state.lanes[Int(shard)].senders, !direct.isDraining,
-            direct.channel.sendsItself,
+        guard let direct = state.direct(of: slot), !direct.isDraining, direct.channel.sendsItself,
             keys.allSlotsSatisfy({ state.owners[$0] == shard && !state.routes($0) })
         else { return nil }
         // A load that mixes both ways would wait for its direct calls before each routed call. The later calls of a pipeline often name
@@ -215,17 +212,16 @@ final class ShardRouter: Sendable {
         let expectsRoutedCalls = isAwaited ? !state.gates.isEmpty || !state.held.isEmpty : state.calls > 0
         guard !direct.isIdle || !expectsRoutedCalls else { return nil }
         direct.noteBegun()
-        return (isAwaited ? senders.awaited : senders.pipelined, state.lanes[Int(shard)].generation)
+        return (direct, state.lanes[Int(shard)].generation)
     }
 
     /// Answers a direct call that has failed, or keeps it for a batch if the shard has refused it.
-    func note(_ failure: any Error, of reply: PendingReply, isAwaited: Bool, at shard: Int) {
+    func note(_ failure: any Error, of reply: PendingReply, at shard: Int) {
         guard case .refused(let generation, let call, let keys)? = failure as? Redirection else {
             return reply.answer(with: outcome(after: failure, at: shard))
         }
         let routed = Routed(
-            call, NamedKeys(keys), hasGates: injectedBug != .pipeline, deadline: reply.deadline, isAwaited: isAwaited,
-            reply: reply)
+            call, NamedKeys(keys), deadline: reply.deadline, isAwaited: reply.isAwaited, bug: injectedBug, reply: reply)
         change { state in
             setAlarm(by: routed.deadline, &state)
             state.lanes[shard].generation = generation
@@ -281,7 +277,7 @@ final class ShardRouter: Sendable {
         -> PendingReply
     {
         try keys.check()
-        let routed = Routed(call, keys, hasGates: injectedBug != .pipeline, deadline: deadline, isAwaited: isAwaited)
+        let routed = Routed(call, keys, deadline: deadline, isAwaited: isAwaited, bug: injectedBug)
         if !routed.slots.isEmpty { try await waitForShards(of: routed.slots, by: deadline) }
         while true {
             try Task.checkCancellation()
@@ -444,10 +440,6 @@ final class ShardRouter: Sendable {
                     // A new task goes on, on the group's poller.
                     return change { state in
                         state.lanes[shard].direct = direct
-                        state.lanes[shard].senders = (
-                            DirectCalls.Sender(of: direct, isAwaited: true),
-                            DirectCalls.Sender(of: direct, isAwaited: false)
-                        )
                         state.woken.append((shard, direct))
                     }
                 }

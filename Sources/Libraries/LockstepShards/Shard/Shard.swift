@@ -48,6 +48,14 @@ public final class Shard {
         var halt: String?
         /// Nil unless the map lists the clients.
         var endedClients: EndedClients?
+
+        /// Refuses all further direct calls of a generation.
+        ///
+        /// The numbers wrap around, as in RFC 1982, and a restore lowers them. So this also ends a generation that seems yet to come.
+        mutating func end(_ refused: UInt16) {
+            let isEnded = Int16(bitPattern: refused &- generation) < 0
+            if !isEnded { generation = refused &+ 1 }
+        }
     }
 
     /// The state of a shard that was read from a snapshot.
@@ -191,9 +199,7 @@ public final class Shard {
     {
         let isCurrent = generation == state.generation || tuning.injectedBug == .noGeneration
         if isCurrent, isFree { return }
-        // The numbers wrap around, as in RFC 1982, and a restore lowers them. So the shard also ends a generation that seems yet to come.
-        let isEnded = Int16(bitPattern: generation &- state.generation) < 0
-        if !isEnded { state.generation = generation &+ 1 }
+        state.end(generation)
         throw .refused(generation: state.generation, call(), keys: keys.inOrder)
     }
 

@@ -126,7 +126,9 @@ package final class SendQueue: Sendable {
             // oldest.
             let reply = PendingReply.reusing(caller.interest == .now ? spare.popLast() : takeOldestSpare())
             reply.deadline = caller.deadline
-            if let interceptor = caller.interceptor { reply.intercept(with: interceptor) }
+            if let interceptor = caller.interceptor {
+                reply.intercept(with: interceptor, isAwaited: caller.interest == .now)
+            }
             sampler.offer(reply)
             return reply
         }
