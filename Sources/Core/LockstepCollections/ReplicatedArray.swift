@@ -90,7 +90,7 @@ extension ReplicatedArray: RandomAccessCollection, MutableCollection, RangeRepla
             sum &-= Self.term(element, at: position)
             defer {
                 sum &+= Self.term(element, at: position)
-                tree.putBack(element, at: path)
+                tree.replace(with: element, at: path)
             }
             yield &element
         }

@@ -116,6 +116,27 @@ extension ReplicatedMap {
     @inlinable
     package mutating func put(_ value: consuming Value?, at place: Place) { entries.put(value, at: place.base) }
 
+    /// The place at which ``find(_:digest:)`` has found a key.
+    @usableFromInline
+    package struct Finding {
+        @usableFromInline let base: KeyedTree<HashedKey<Key>, Value>.Finding
+
+        @inlinable init(_ base: KeyedTree<HashedKey<Key>, Value>.Finding) { self.base = base }
+    }
+
+    /// Returns the value of a key, and a finding with which ``set(_:for:digest:after:)`` needs no second search.
+    @inlinable
+    package func find(_ key: Key, digest: UInt64) -> (value: Value?, finding: Finding) {
+        let (value, finding) = entries.find(HashedKey(key, digest: digest))
+        return (value, Finding(finding))
+    }
+
+    /// Sets the value of a key. The map may have changed since the finding, but must not have been replaced by another map.
+    @inlinable
+    package mutating func set(_ value: consuming Value, for key: Key, digest: UInt64, after finding: Finding) {
+        entries.set(value, for: HashedKey(key, digest: digest), after: finding.base)
+    }
+
     /// Adds an entry; returns false, and changes nothing, if the key is present.
     @inlinable
     package mutating func insert(_ value: Value, for key: Key, digest: UInt64) -> Bool {

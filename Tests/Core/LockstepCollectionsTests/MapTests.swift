@@ -42,6 +42,23 @@ struct MapTests {
     @Test("A map behaves as a dictionary, and its order and its hash do not depend on its history")
     func map() { compareWithDictionary(ReplicatedMap<Int, Int>.self) { $0.entries.tree.checkStructure() } }
 
+    @Test(
+        "A value that is set after its key was found reaches that key, although other keys have come meanwhile",
+        arguments: [0, 1, 200])
+    func setAfterFinding(newKeys: Int) {
+        var map = ReplicatedMap<Int, Int>()
+        for key in 1000..<1500 { map[key, digest: UInt64(key)] = key }
+        for key in [1000, 1499, 2000] {
+            let finding = map.find(key, digest: UInt64(key)).finding
+            for other in 0..<newKeys { map[other + key / 4, digest: UInt64(other + key / 4)] = 0 }
+            var expected = map
+            expected[key, digest: UInt64(key)] = -1
+            map.set(-1, for: key, digest: UInt64(key), after: finding)
+            #expect(map.find(key, digest: UInt64(key)).value == -1)
+            #expect(map.digest == expected.digest && map.count == expected.count)
+        }
+    }
+
     @Test("A sorted map behaves as a dictionary whose keys ascend")
     func sortedMap() {
         compareWithDictionary(ReplicatedSortedMap<Int, Int>.self) { map in

@@ -137,7 +137,29 @@ struct KeyedTree<Key: TreeKey, Value: Encodable & Sendable>: Sendable {
             return
         }
         digest &+= Self.digest(key, value)
-        if path.isPresent { tree.putBack(value, at: path) } else { tree.insert(value, for: key, at: path) }
+        if path.isPresent { tree.replace(with: value, at: path) } else { tree.insert(value, for: key, at: path) }
+    }
+
+    /// The place at which ``find(_:)`` has found a key. It is valid as long as the tree keeps its clock.
+    @usableFromInline typealias Finding = (path: ByPath<Key>, clock: UInt64)
+
+    /// Returns the value of a key, and a finding with which ``set(_:for:after:)`` needs no second search.
+    @inlinable
+    func find(_ key: Key) -> (value: Value?, finding: Finding) {
+        var locator = ByKey(key)
+        let (value, path) = tree.root.find(at: &locator)
+        return (value, (path, tree.revision.clock))
+    }
+
+    /// Sets the value of a key that was searched in this tree before.
+    @inlinable
+    mutating func set(_ value: consuming Value, for key: Key, after finding: Finding) {
+        guard finding.path.isPresent, finding.clock == tree.revision.clock else { return self[key] = .some(value) }
+        digest &+= Self.digest(key, value)
+        guard let former = tree.replace(with: value, at: finding.path) else {
+            preconditionFailure("an unchanged tree has the entry that was found")
+        }
+        digest &-= Self.digest(key, former)
     }
 
     /// Adds an entry; returns false, and changes nothing, if the key is present.

@@ -26,7 +26,7 @@ struct Tree<Key: Sendable, Value: Sendable>: Sendable {
         return element
     }
 
-    /// Takes a value out of its entry, until ``putBack(_:at:)`` or ``remove(at:)``. The element is nil if there is no such entry.
+    /// Takes a value out of its entry, until ``replace(with:at:)`` or ``remove(at:)``. The element is nil if there is no such entry.
     @inlinable
     mutating func take(at locator: some Locator<Key>) -> (element: Element?, path: ByPath<Key>) {
         var locator = locator
@@ -35,15 +35,17 @@ struct Tree<Key: Sendable, Value: Sendable>: Sendable {
         return (element, path)
     }
 
-    @inlinable
-    mutating func putBack(_ value: consuming Value, at locator: some Locator<Key>) {
+    /// Sets the value of an entry, which must exist. Returns the former value, unless that was taken.
+    @inlinable @discardableResult
+    mutating func replace(with value: consuming Value, at locator: some Locator<Key>) -> Value? {
         var locator = locator
         var value = Optional(value)
         let stamp = tick()
         root.change(at: &locator) { entry in
-            entry.value = value.take()
+            swap(&entry.value, &value)
             entry.stamp = stamp
         }
+        return value
     }
 
     /// Inserts an entry at the place that `locator` finds. Returns false, and inserts nothing, if it finds an equal key.

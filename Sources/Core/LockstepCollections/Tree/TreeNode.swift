@@ -73,6 +73,19 @@ struct TreeNode<Key: Sendable, Value: Sendable>: Sendable {
         return children[locator.descend(in: children)].node.read(at: &locator, body)
     }
 
+    /// Returns the value of an entry, or nil if there is no such entry, and the entry's place.
+    @inlinable
+    func find(at locator: inout some Locator<Key>) -> (value: Value?, path: ByPath<Key>) {
+        guard !isLeaf else {
+            let (slot, isPresent) = locator.slot(in: entries)
+            return (isPresent ? entries[slot].value : nil, ByPath(slot: slot, isPresent: isPresent))
+        }
+        let slot = locator.descend(in: children)
+        var found = children[slot].node.find(at: &locator)
+        found.path.prepend(slot)
+        return found
+    }
+
     /// Changes an entry if it exists, and returns its place.
     @inlinable @discardableResult
     mutating func change(at locator: inout some Locator<Key>, _ body: (inout Entry) -> Void) -> ByPath<Key> {

@@ -21,6 +21,8 @@ protocol RunningActors: AnyObject {
 /// `@unchecked Sendable`: only the thread of its replica uses a table.
 @_documentation(visibility: internal)
 public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
+    @usableFromInline typealias Entries = KeyedEntries<Actor.Key, Actor.LockstepState>
+
     /// An actor whose variables are in an instance.
     @usableFromInline
     struct Activation {
@@ -29,11 +31,16 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
         @usableFromInline let instance: Actor
         /// The state with which the activation has begun.
         @usableFromInline let previous: Actor.LockstepState
+        @usableFromInline let finding: Entries.Finding
         /// True if the actor had no entry and is not being created, or has deleted itself.
         @usableFromInline var isNew: Bool
 
         @inlinable
-        init(key: Actor.Key, digest: UInt64, instance: Actor, previous: Actor.LockstepState, isNew: Bool) {
+        init(
+            key: Actor.Key, digest: UInt64, instance: Actor, previous: Actor.LockstepState, finding: Entries.Finding,
+            isNew: Bool
+        ) {
+            self.finding = finding
             self.previous = previous
             self.key = key
             self.digest = digest
@@ -58,13 +65,13 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
     /// The state of each actor.
     public var states = KeyedMap<Actor.Key, Actor.LockstepState>()
     /// The state of a new actor, and its encoding; nil unless the actor is hosted in shards.
-    @usableFromInline var initial: (state: Actor.LockstepState, bytes: [UInt8])?
+    @exclusivity(unchecked) @usableFromInline var initial: (state: Actor.LockstepState, bytes: [UInt8])?
     /// The called actor, and the actors of the running calls of `withActor`.
-    @usableFromInline var activations: [Activation] = []
+    @exclusivity(unchecked) @usableFromInline var activations: [Activation] = []
     /// The index of the activation whose code is running.
-    @usableFromInline var current = 0
+    @exclusivity(unchecked) @usableFromInline var current = 0
     /// The entries that `withActor` has replaced in the running call, the oldest first.
-    @usableFromInline var undoLog: [(activation: Activation, state: Actor.LockstepState?)] = []
+    @exclusivity(unchecked) @usableFromInline var undoLog: [(activation: Activation, state: Actor.LockstepState?)] = []
     /// The instances for `withActor`.
     @usableFromInline var spares: [Actor] = []
     @usableFromInline private(set) weak var shard: Shard?
@@ -147,11 +154,12 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
 
     @inlinable
     func activate(_ key: Actor.Key, _ digest: UInt64, in instance: isolated Actor) {
-        let stored = states.entries[key, digest: digest]
+        let (stored, finding) = states.entries.find(key, digest: digest)
         guard let state = stored ?? initial?.state else { preconditionFailure("only a shard has actors") }
         instance.lockstepState = state
         activations.append(
-            Activation(key: key, digest: digest, instance: instance, previous: state, isNew: stored == nil))
+            Activation(
+                key: key, digest: digest, instance: instance, previous: state, finding: finding, isNew: stored == nil))
     }
 
     /// Stores the variables of an instance. A new actor takes no memory until it differs from the initial state.
@@ -162,7 +170,8 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
         do { try state.noteChanges(since: activation.previous) } catch { throw Self.undecodable(error) }
         // A state that cannot be encoded is not the initial state.
         let isBlank = activation.isNew && (try? WireWriter.bytes(of: state)) == initial?.bytes
-        states.entries[activation.key, digest: activation.digest] = isBlank ? nil : state
+        guard !isBlank else { return states.entries[activation.key, digest: activation.digest] = nil }
+        states.entries.set(state, for: activation.key, digest: activation.digest, after: activation.finding)
     }
 
     @usableFromInline

@@ -57,6 +57,23 @@ struct KeyedEntries<Key: ShardKey, Value: Codable & Sendable>: Sendable {
         set { put(newValue, at: take(key, digest: digest).place) }
     }
 
+    /// Nil if the entries are on disk.
+    @usableFromInline typealias Finding = ReplicatedMap<Key, Value>.Finding?
+
+    /// Returns the value of a key, and a finding with which ``set(_:for:digest:after:)`` needs no second search.
+    @inlinable
+    func find(_ key: Key, digest: UInt64) -> (value: Value?, finding: Finding) {
+        if let disk { return (disk.value(for: key, digest), nil) }
+        let (value, finding) = memory.find(key, digest: digest)
+        return (value, finding)
+    }
+
+    @inlinable
+    mutating func set(_ value: consuming Value, for key: Key, digest: UInt64, after finding: Finding) {
+        guard let finding else { return self[key, digest: digest] = .some(value) }
+        memory.set(value, for: key, digest: digest, after: finding)
+    }
+
     @usableFromInline
     enum Place {
         case memory(ReplicatedMap<Key, Value>.Place)
