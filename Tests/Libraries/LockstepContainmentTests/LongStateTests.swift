@@ -1,7 +1,8 @@
-import LockstepShards
 import LockstepTesting
 import Synchronization
 import Testing
+
+@testable import LockstepShards
 
 /// The number of times that a line was encoded. Only one test at a time uses it.
 private let encodings = Atomic(0)
@@ -102,6 +103,26 @@ struct LongStateTests {
                 #expect(encodings.load(ordering: .relaxed) == 2 * edit.changedLines, "\(edit)")
             }
         }
+    }
+
+    @Test("An update does not encode the unchanged strings of a long array")
+    func strings() throws {
+        var notes = (0..<100).map { "a note with the number \($0)" }
+        var hashes = VariableHashes()
+        func append(_ note: String) throws {
+            var renewed = VariableHashes()
+            try renewed.note(notes + [note], at: 0, since: notes, hashes)
+            notes.append(note)
+            hashes = renewed
+        }
+        try append("first")
+        try append("second")
+        #expect(hashes.hash(of: notes, at: 0) == VariableHashes().hash(of: notes, at: 0))
+        // A wrong hash stays only if its element is not encoded again.
+        try #require(hashes.kept[0].ofElements.count == notes.count)
+        hashes.kept[0].ofElements[50] = 0
+        try append("third")
+        #expect(hashes.kept[0].ofElements[50] == 0)
     }
 
     @Test("A replica that has received the state has the hash of the replicas that have run its updates")

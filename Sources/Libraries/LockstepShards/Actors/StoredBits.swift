@@ -14,6 +14,22 @@ enum StoredBits {
         return haveEqualBytes || areEqualWithoutPadding(one, other)
     }
 
+    /// Returns a number of first elements that are unchanged copies of those in another collection. It is 0 unless both are arrays.
+    @inlinable
+    static func commonPrefixLength<Elements: Collection>(_ one: Elements, _ other: Elements) -> Int {
+        let (size, stride) = (MemoryLayout<Elements.Element>.size, MemoryLayout<Elements.Element>.stride)
+        let length = one.withContiguousStorageIfAvailable { one in
+            other.withContiguousStorageIfAvailable { other -> Int in
+                guard let first = UnsafeRawPointer(one.baseAddress), let second = UnsafeRawPointer(other.baseAddress)
+                else { return 0 }
+                let count = min(one.count, other.count)
+                return (0..<count).first { memcmp(first + $0 * stride, second + $0 * stride, size) != 0 } ?? count
+            }
+        }
+        guard case .some(.some(let length)) = length else { return 0 }
+        return length
+    }
+
     /// Compares copies in zeroed memory. A copy need not write the padding between its fields, so the padding of two copies may differ.
     @inlinable
     static func areEqualWithoutPadding<Value>(_ one: Value, _ other: Value) -> Bool {

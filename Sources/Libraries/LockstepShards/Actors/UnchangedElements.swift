@@ -11,10 +11,11 @@ struct UnchangedElements<Elements: Collection> {
 
     @usableFromInline typealias Place = (index: Elements.Index, offset: Int)
 
+    /// - Parameter offset: The offset of the first element that will be searched.
     @inlinable
-    init(in previous: Elements) {
+    init(in previous: Elements, from offset: Int) {
         self.previous = previous
-        parallel = (previous.startIndex, 0)
+        parallel = (previous.index(previous.startIndex, offsetBy: offset), offset)
         following = parallel
         stepsLeft = 4 * previous.count
     }

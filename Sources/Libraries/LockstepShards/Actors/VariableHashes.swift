@@ -11,7 +11,7 @@ public struct VariableHashes: Sendable {
     struct Kept: Sendable {
         @usableFromInline let variable: Int
         @usableFromInline var hash: UInt64
-        /// The hash of each element, in the order of iteration; empty unless the elements need a ``DecodingCheck``.
+        /// The hash of each element, in the order of iteration; empty if the collection was hashed in one piece.
         @usableFromInline var ofElements: [UInt64] = []
         /// The size of the encodings that were hashed, in bytes.
         var hashedBytes = 0
@@ -108,10 +108,18 @@ public struct VariableHashes: Sendable {
     mutating func noteElements<Elements: ElementwiseHashable & Codable>(
         of value: Elements, at variable: Int, since previous: Elements, _ previousHashes: VariableHashes
     ) throws {
-        guard !StoredBits.areEqual(value, previous), DecodingCheck.covers(Elements.self) else {
+        let earlier = previousHashes[variable]
+        guard !StoredBits.areEqual(value, previous), Self.keepsElementHashes(of: Elements.self, after: earlier) else {
             return try noteChange(of: value, at: variable, since: previous, previousHashes)
         }
-        kept.append(try Self.hashChanges(of: value, at: variable, since: previous, previousHashes[variable]))
+        kept.append(try Self.hashChanges(of: value, at: variable, since: previous, earlier))
+    }
+
+    /// Returns true if finding the unchanged elements costs less than encoding them: if they need a check, or are long and no scalars.
+    @inlinable
+    static func keepsElementHashes<Elements: ElementwiseHashable>(of type: Elements.Type, after earlier: Kept?) -> Bool
+    {
+        earlier != nil && !_isPOD(Elements.Element.self) || DecodingCheck.covers(type)
     }
 
     @usableFromInline
@@ -121,15 +129,15 @@ public struct VariableHashes: Sendable {
         let earlier = previousHashes[variable]
         let isChanged = !StoredBits.areEqual(value, previous)
         if !isChanged, let earlier { return kept.append(earlier) }
-        let needsCheck = DecodingCheck.covers(Value.self)
-        if needsCheck, let elements = Self.elements(of: value) {
-            func hashChanges<Elements: ElementwiseHashable>(of elements: Elements) throws -> Kept {
-                // The previous value of an optional collection may be nil.
-                try Self.hashChanges(
-                    of: elements, at: variable, since: Self.elements(of: previous) as? Elements, earlier)
-            }
-            return kept.append(try hashChanges(of: elements))
+        func hashChanges<Elements: ElementwiseHashable>(of elements: Elements) throws -> Kept? {
+            guard Self.keepsElementHashes(of: Elements.self, after: earlier) else { return nil }
+            // The previous value of an optional collection may be nil.
+            let previous = Self.elements(of: previous) as? Elements
+            return try Self.hashChanges(of: elements, at: variable, since: previous, earlier)
         }
+        let needsCheck = DecodingCheck.covers(Value.self)
+        let elements = needsCheck || earlier != nil ? Self.elements(of: value) : nil
+        if let elements, let hashes = try hashChanges(of: elements) { return kept.append(hashes) }
         if needsCheck, isChanged { try DecodingCheck.run(on: value) }
         // A value of a fixed size is short.
         guard !_isPOD(Value.self) else { return }
@@ -186,17 +194,19 @@ public struct VariableHashes: Sendable {
     static func hashChanges<Elements: ElementwiseHashable>(
         of elements: Elements, at variable: Int, since previous: Elements?, _ earlier: Kept?
     ) throws -> Kept {
-        var unchanged = previous.map { UnchangedElements(in: $0) }
+        let needsCheck = DecodingCheck.covers(Elements.self)
         var result = Kept(variable: variable, hash: UInt64(elements.count))
         result.ofElements.reserveCapacity(elements.count)
+        let known = earlier.flatMap { $0.ofElements.isEmpty ? nil : $0.ofElements }
+        if let known, let previous { result.ofElements += known[..<StoredBits.commonPrefixLength(elements, previous)] }
+        result.hash = result.ofElements.reduce(result.hash, Elements.combine)
+        var unchanged = previous.map { UnchangedElements(in: $0, from: result.ofElements.count) }
         try Elements.withElementWriter { write in
-            for element in elements {
+            for element in elements.dropFirst(result.ofElements.count) {
                 let offset = unchanged?.offset(ofNext: element)
-                if offset == nil { try Elements.checkDecoding(of: element) }
+                if offset == nil, needsCheck { try Elements.checkDecoding(of: element) }
                 let hash =
-                    if let offset, let earlier { earlier.ofElements[offset] } else {
-                        StateHasher.digest { try write(element, &$0) }
-                    }
+                    if let offset, let known { known[offset] } else { StateHasher.digest { try write(element, &$0) } }
                 result.ofElements.append(hash)
                 result.hash = Elements.combine(result.hash, withElement: hash)
             }
