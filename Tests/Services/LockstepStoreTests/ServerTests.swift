@@ -292,6 +292,28 @@ struct ServerTests {
         }
     }
 
+    @Test("A cluster client loads and deletes a library through every node, and finds slots at each of them")
+    func clusterClient() async throws {
+        try await withStore { store in
+            func load(returning value: Int, through node: Int) async throws -> String {
+                let source = "#!lua name=one\nredis.register_function('f', function() return \(value) end)"
+                return try await store.clients[node].replies(to: [["FUNCTION", "LOAD", source]])[0]
+            }
+            #expect(try await load(returning: 1, through: 0) == "one")
+            #expect(try await load(returning: 1, through: 1).contains("already exists"))
+            #expect(try await store.clients[0]("CONFIG SET cluster-enabled yes") == "OK")
+            try await store.namespaces[0].resize(toShards: 3)
+            for (node, client) in store.clients.enumerated() {
+                while try await !client("INFO cluster").contains("cluster_enabled:1") {}
+                #expect(try await load(returning: 1, through: node) == "one")
+                #expect(try await load(returning: 2, through: node).contains("already exists"))
+                #expect(try await client("CLUSTER INFO").contains("cluster_size:3"))
+            }
+            for client in store.clients { #expect(try await client("FUNCTION DELETE one") == "OK") }
+            #expect(try await store.clients[0]("FUNCTION LIST") == "[]")
+        }
+    }
+
     @Test("The pending entries of a consumer group are the same on all replicas, and after a move")
     func consumerGroups() async throws {
         try await withStore { store in

@@ -22,8 +22,10 @@ extension Session {
         default:
             // A library may run for seconds.
             let change = try await Task.detached { [words = arguments.all] in try LibraryChange(words) }.value
-            try await server.settings.change { settings in
+            try await server.settings.change { [isCluster = server.isCluster] settings in
                 guard settings.importer == nil else { throw CommandError.importRunning }
+                // A cluster client sends the command to every node, and all nodes share their libraries.
+                if isCluster, change.isApplied(to: settings.libraries) { return }
                 try change.apply(to: &settings.libraries)
             }
             if action == "LOAD" { reply.string(change.added[0].name) } else { reply.ok() }

@@ -130,6 +130,12 @@ package struct LibraryChange: Sendable {
         try arguments.finish()
     }
 
+    /// Returns true if some libraries show the effect of this `LOAD`, `DELETE` or `RESTORE` already.
+    package func isApplied(to libraries: [FunctionLibrary]) -> Bool {
+        guard !flushes, !libraries.contains(where: { $0.name == deleted }) else { return false }
+        return added.allSatisfy { library in libraries.contains { $0.source == library.source } }
+    }
+
     package func apply(to libraries: inout [FunctionLibrary]) throws {
         if let deleted, !isRepeatable, !libraries.contains(where: { $0.name == deleted }) {
             throw CommandError("Library not found")
