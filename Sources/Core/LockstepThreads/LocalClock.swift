@@ -27,4 +27,19 @@ public enum LocalClock {
     ///
     /// - Throws: `CancellationError` as soon as the task is cancelled.
     public static func sleep(for duration: Duration) async throws { try await LockstepThreads.sleep(for: duration) }
+
+    /// Suspends the task until the clock reaches the next multiple of a period, and returns false as soon as the task is cancelled.
+    ///
+    /// Use it for periodic work. All such work then shares the wake-ups of an idle process, which cost more than the work itself.
+    ///
+    /// - Parameter period: A positive time, best a second divided or multiplied by a power of two.
+    public static func tick(every period: Duration) async -> Bool {
+        await sleepUnlessCancelled(for: .nanoseconds(nextTick(every: period) - now))
+    }
+
+    /// Returns the next multiple of a positive period, as a reading of the clock.
+    public static func nextTick(every period: Duration) -> Int64 {
+        let present = now
+        return present.deadline(after: period.nanoseconds - present % period.nanoseconds)
+    }
 }

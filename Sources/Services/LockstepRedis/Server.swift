@@ -141,13 +141,12 @@ final class Server {
         port = address.port
         broadcaster.announce(configuration.announced(address, of: node))
         housekeeping = Task {
-            // A sleep fails only if the task is cancelled, which ends the loop.
             repeat {
                 if node.timeSinceLeaseExpired > Self.subscriberContactTimeout { subscribers.disconnectAll() }
                 dispatcher.refreshLayout()
                 await settings.refresh()
                 await announcePrimary()
-            } while (try? await Task.sleep(for: .seconds(1))) != nil
+            } while await LocalClock.tick(every: .seconds(1))
         }
     }
 

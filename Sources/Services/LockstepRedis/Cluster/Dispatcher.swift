@@ -43,7 +43,8 @@ final class Dispatcher {
     /// The active shards of which this node had a replica when it last learned the layout.
     private(set) var localShards: Set<Int> = []
     private(set) var isTakingSnapshots = false
-    private var isRefreshing = false
+    /// The time from which the layout may be learned again; `.max` while it is being learned.
+    private var nextRefresh = Int64.min
     private var shards: [Int: CommandRunner.Shard] = [:]
     private var lanes: [Int: Lanes] = [:]
 
@@ -88,12 +89,11 @@ final class Dispatcher {
 
     /// Learns the layout in the background, at most once in ``refreshInterval``.
     func refreshLayout() {
-        guard !exchange(&isRefreshing, with: true) else { return }
+        guard nextRefresh <= LocalClock.now else { return }
+        nextRefresh = .max
         Task {
             await learnLayout()
-            // The sleep cannot fail, because this task is never cancelled.
-            try? await Task.sleep(for: Self.refreshInterval)
-            isRefreshing = false
+            nextRefresh = Self.refreshInterval.deadline
         }
     }
 

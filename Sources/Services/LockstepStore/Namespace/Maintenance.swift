@@ -29,10 +29,10 @@ struct Maintenance {
     /// Runs until the node leaves. Any other failure is tried again in the next period.
     func run() async {
         var shards: [Shard] = []
-        var nextSlowPeriod = ContinuousClock.now
+        var nextSlowPeriod = LocalClock.now
         while !node.hasLeft {
-            let isSlowPeriod = ContinuousClock.now >= nextSlowPeriod
-            if isSlowPeriod { nextSlowPeriod = .now + Self.slowPeriod }
+            let isSlowPeriod = LocalClock.now >= nextSlowPeriod
+            if isSlowPeriod { nextSlowPeriod = LocalClock.nextTick(every: Self.slowPeriod) }
             do {
                 if isSlowPeriod { try await addNew(to: &shards) }
             } catch {
@@ -48,7 +48,8 @@ struct Maintenance {
                 shards[index].rank = try? await sweep(shards[index])
             }
             // The sleep fails only at a cancellation, and the node never cancels this task.
-            try? await Task.sleep(until: shards.contains { $0.rank != nil } ? .now + Self.period : nextSlowPeriod)
+            let untilSlowPeriod = Duration.nanoseconds(nextSlowPeriod - LocalClock.now)
+            try? await LocalClock.sleep(for: shards.contains { $0.rank != nil } ? Self.period : untilSlowPeriod)
         }
     }
 
@@ -57,8 +58,7 @@ struct Maintenance {
         let leastReplay = Duration.milliseconds(500)
         let replayPerKey = Duration.microseconds(5)
         var snapshotTimes: [Int: Duration] = [:]
-        // The sleep fails only at a cancellation.
-        while !node.hasLeft, (try? await Task.sleep(for: leastReplay)) != nil {
+        while !node.hasLeft, await LocalClock.tick(every: leastReplay) {
             for (index, cost) in namespace.statistics.replayCosts.withLock({ $0 }) {
                 // These snapshots take at most a tenth of the time of the commands.
                 guard

@@ -3,7 +3,7 @@ import LockstepProtocol
 /// Tells a server for clients when its node stops serving for longer than a failover takes, and when the node serves again.
 @_spi(Services)
 public struct OutageWatch: Sendable {
-    private static let interval = Duration.milliseconds(250)
+    private static let interval = Duration.milliseconds(500)
     /// The age of an expired lease from which the node counts as cut off. Each view change interrupts the lease for a moment.
     private static let leaseAgeMax = Duration.milliseconds(500)
 
@@ -25,7 +25,7 @@ public struct OutageWatch: Sendable {
         // The intervals are added up, so that a pause of the whole process does not count.
         var waited = Duration.zero
         while true {
-            try await sleep(for: Self.interval)
+            guard await LocalClock.tick(every: Self.interval) else { throw CancellationError() }
             guard let reason = await obstacle() else {
                 waited = .zero
                 continue
@@ -39,7 +39,7 @@ public struct OutageWatch: Sendable {
     public mutating func waitForReturn() async throws -> Bool {
         while await obstacle() != nil {
             if node.hasEnded || node.hasLeft { return false }
-            try await sleep(for: Self.interval / 5)
+            try await sleep(for: Self.interval / 10)
         }
         return true
     }
