@@ -227,7 +227,7 @@ extension NodeStatus.Group {
             },
         ]
         return head.compactMap(\.self)
-            + transfers + placement.warnings + slow + (status.divergence.map { ["\($0)"] } ?? [])
+            + transfers + placement.warnings + slow + (status.divergence.map { ["\($0)"] } ?? []) + status.notes
     }
 
     private func time(_ duration: Duration) -> String {

@@ -2,7 +2,7 @@ import Distributed
 import LockstepTesting
 import Testing
 
-@testable import LockstepShards
+@_spi(Services) @testable import LockstepShards
 
 /// A number that travels between shards, unless it is one of two special numbers.
 struct Cargo: Codable, Sendable {
@@ -42,6 +42,46 @@ distributed actor Harbor {
 // The keys "b", "c", "d" and "a" are in the first, second, third and last quarter of the slots.
 @Suite("Entries that cannot travel between shards", .timeLimit(.minutes(2)))
 struct ImmovableEntryTests {
+    @Test("The status and the report say why a new member gets no keys, until a later attempt has given it some")
+    func refusedGrowth() async throws {
+        var tuning = ShardTuning()
+        tuning.growthDelay = .milliseconds(100)
+        tuning.shrinkDelay = .milliseconds(400)
+        func host(on node: Node) async throws -> Harbor.Sharded {
+            try await node.host(
+                "harbor", shards: .automatic, placement: .replicas(1), options: GroupOptions(), tuning: tuning,
+                performing: { _, _ in }
+            ) { Harbor(actorSystem: $0) }
+        }
+        try await withCluster(of: 1) { nodes in
+            let harbor = try await host(on: nodes[0])
+            try await harbor.set(["a"], to: [Cargo.undecodable])
+            var configuration = nodes[0].configuration
+            configuration.name = "further"
+            let further = try await Node.join(configuration, logger: nodes[0].logger)
+            _ = try await host(on: further)
+            func notes() async throws -> String {
+                try await harbor.shards.groups.withControl(within: .max) { try await $0.map.group.status().notes }
+                    .joined()
+            }
+            func isReported() async -> Bool {
+                await further.report().problems.contains { "\($0)".contains("cannot follow") }
+            }
+            while try await !notes().contains("The key \"a\" of \"cargo\"") {
+                try await Task.sleep(for: .milliseconds(10))
+            }
+            while await !isReported() { try await Task.sleep(for: .milliseconds(10)) }
+            #expect(try await harbor.shards.count == 1)
+
+            try await harbor.set(["a"], to: [1])
+            while try await harbor.shards.layout.count < 2 { try await Task.sleep(for: .milliseconds(10)) }
+            #expect(try await notes() == "")
+            try await harbor.shards.resize(to: 1)
+            #expect(try await notes().contains("emptied the shards from number 1 on"))
+            await further.leave()
+        }
+    }
+
     @Test(
         "A resize is refused before any slot moves, and names the key",
         arguments: [Cargo.unencodable, Cargo.undecodable])

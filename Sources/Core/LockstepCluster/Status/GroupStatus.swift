@@ -38,6 +38,8 @@ public struct GroupStatus: Sendable, Hashable, Codable {
     public let divergence: GroupStatus.Divergence?
     /// The reason why a group in memory may lack acknowledged updates; nil if it has lost none. See ``GroupOptions/outdatedCopy``.
     public package(set) var stateLoss: String?
+    /// Further facts for an operator, such as the reason why an actor by key cannot get more shards.
+    public package(set) var notes: [String] = []
     /// The group's history in this member's data directory; nil for a group in memory.
     public let storage: Storage?
 

@@ -16,10 +16,12 @@ package struct ReplicaFigures: Sendable {
     package var locks: [NodeStatus.Lock] = []
     /// The numbers of an actor that is ``GaugeReporting``.
     package internal(set) var gauges: [NodeStatus.GaugeTable] = []
+    package internal(set) var notes: [StatusNote] = []
 
     package init(
         updates: UInt64 = 0, calls: UInt64 = 0, entries: Int = 0, queries: Int = 0, slowUpdates: Int = 0,
-        divergence: GroupStatus.Divergence? = nil, locks: [NodeStatus.Lock] = [], gauges: [NodeStatus.GaugeTable] = []
+        divergence: GroupStatus.Divergence? = nil, locks: [NodeStatus.Lock] = [], gauges: [NodeStatus.GaugeTable] = [],
+        notes: [StatusNote] = []
     ) {
         self.updates = updates
         self.calls = calls
@@ -29,6 +31,7 @@ package struct ReplicaFigures: Sendable {
         self.divergence = divergence
         self.locks = locks
         self.gauges = gauges
+        self.notes = notes
     }
 }
 

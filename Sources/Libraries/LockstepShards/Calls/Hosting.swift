@@ -248,7 +248,7 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
         common.keyedStorage = .memory
         common.ringBytes = options.ringBytes ?? ShardDefaults.ringBytes
         var mapOptions = common
-        mapOptions.allowedAtMemoryLimit = ["begin", "beginSurvey", "beginListingClients", "enroll"]
+        mapOptions.allowedAtMemoryLimit = ["begin", "beginSurvey", "beginListingClients", "enroll", "noteRefusal"]
         mapOptions.execution = .inline
         mapOptions.sends = true
         let map: ShardMap.Handle

@@ -4,7 +4,7 @@
 ///
 /// The map orders moves, and hears of each when it is complete. Calls do not pass through it, and an outdated copy only costs hops.
 @Lockstep.Replicated  // In this module, the macro for actors by key hides the plain macro.
-distributed actor ShardMap: ClientAware, ChecksBeforeChanging {
+distributed actor ShardMap: ClientAware, ChecksBeforeChanging, NoteReporting {
     /// The most shards of one actor. Each shard is a group with rings of its own, and still has 16 slots.
     static let shardsMax = 1024
     /// The age at which a survey may be replaced. An older survey may wait for a shard that was deleted.
@@ -154,6 +154,7 @@ distributed actor ShardMap: ClientAware, ChecksBeforeChanging {
                 .notExecuted, "\"\(id)\" is being resized to \(state.count) shards. Wait until that is complete.")
         }
         state.plan.isOperatorsChoice = byOperator
+        state.plan.refusal = nil
         state.groupCount = max(count, state.groupCount)
         state.count = count
         try beginNewShards()
@@ -169,7 +170,29 @@ distributed actor ShardMap: ClientAware, ChecksBeforeChanging {
     }
 
     /// Records that the number of shards suits some members.
-    distributed func notePlanned(for hosts: ShardPlan.Hosts) { state.plan.hosts = hosts }
+    distributed func notePlanned(for hosts: ShardPlan.Hosts) {
+        state.plan.hosts = hosts
+        state.plan.refusal = nil
+    }
+
+    /// Records why the number of shards cannot follow the members; nil if it need not do that any more.
+    distributed func noteRefusal(because reason: String?) { state.plan.refusal = reason }
+
+    func notes() -> [StatusNote] {
+        var notes: [StatusNote] = []
+        if let reason = state.plan.refusal {
+            notes.append(
+                StatusNote(
+                    "the number of shards cannot follow the members: \(reason)",
+                    advice: "Remove that reason. Lockstep tries the resize again within ten minutes."))
+        }
+        if state.groupCount > state.count, orders.isEmpty {
+            notes.append(
+                StatusNote(
+                    "a resize has emptied the shards from number \(state.count) on, which stay for a later growth"))
+        }
+        return notes
+    }
 
     /// Returns the time that each source of a resize waits between two parts.
     ///

@@ -7,6 +7,8 @@ struct ShardPlan: Codable, Sendable, Equatable {
     var hosts: Hosts?
     /// True once an operator has chosen a number. Lockstep then no longer changes it.
     var isOperatorsChoice = false
+    /// The reason why the last resize for other members was refused; nil if no such resize is due.
+    var refusal: String?
 
     /// The members that share the actor's keys.
     struct Hosts: Codable, Sendable, Equatable {

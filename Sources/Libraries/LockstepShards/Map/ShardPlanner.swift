@@ -37,10 +37,12 @@ package struct ShardPlanner: Sendable {
                 group.logger?.error(
                     "the number of an actor's shards cannot follow the members, and is tried again later",
                     metadata: ["group": "\(group.id)", "reason": "\(error)"])
+                // The log has the reason in any case, and the next attempt records it again.
+                try? await control.map.noteRefusal(because: (error as? LockstepError)?.message ?? "\(error)")
                 await sleepUnlessCancelled(for: retryPause)
                 retryPause = min(retryPause * 2, tuning.shrinkDelay)
             }
-        } while await sleepUnlessCancelled(for: tuning.growthDelay / Self.looksPerDelay)
+        } while await LocalClock.tick(every: tuning.growthDelay / Self.looksPerDelay)
     }
 
     /// Resizes the actor for some members, if they have been the same for long enough. Returns false if it is too early.
@@ -49,7 +51,10 @@ package struct ShardPlanner: Sendable {
     {
         let summary = try await control.summary()
         let plan = summary.plan
-        guard let count = plan.shardCount(for: hosts, groupCount: summary.groupCount) else { return true }
+        guard let count = plan.shardCount(for: hosts, groupCount: summary.groupCount) else {
+            if plan.refusal != nil { try await control.map.noteRefusal(because: nil) }
+            return true
+        }
         let delay = plan.hasShrunk(to: hosts) ? tuning.shrinkDelay : tuning.growthDelay
         // A new actor has few keys to move, so it does not wait.
         guard duration >= delay || plan.hosts == nil else { return false }

@@ -124,6 +124,11 @@ struct Diagnosis {
                 .warning, .group, "The group \"\(group.name)\" may have lost acknowledged updates: \(loss).",
                 "Check the group's state. Make the group durable if it must survive the loss of a majority.")
         }
+        for note in group.replica.notes {
+            if let advice = note.advice {
+                add(.warning, .group, "In the group \"\(group.name)\", \(note.text)", advice)
+            }
+        }
         if let obstacle = group.obstacle {
             let passes =
                 [.restoring, .recovering, .busy].contains(group.state) || group.waitsForRollout

@@ -20,7 +20,8 @@ extension ActorReplica {
             queries: metrics.totals.value.queries, slowUpdates: metrics.totals.value.slow,
             divergence: audit.divergence,
             locks: (actor as? any LockReporting)?.readLocks(among: instance.epoch?.view.members ?? []) ?? [],
-            gauges: ((actor as? any GaugeReporting)?.readGauges() ?? []) + [system.database?.gauges].compactMap(\.self))
+            gauges: ((actor as? any GaugeReporting)?.readGauges() ?? []) + [system.database?.gauges].compactMap(\.self),
+            notes: (actor as? any NoteReporting)?.readNotes() ?? [])
     }
 
     private var entryCount: Int {

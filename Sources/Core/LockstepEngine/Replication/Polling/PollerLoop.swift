@@ -591,6 +591,7 @@ package final class PollerLoop {
             storage: log.flatMap { catalogue.state.durable($0.group)?.status(of: $0) }
         )
         status.stateLoss = catalogue.state.stateLoss(of: engine.value.group)
+        status.notes = replica.figures.notes.map(\.text)
         return status
     }
 
