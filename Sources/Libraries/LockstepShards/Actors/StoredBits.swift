@@ -8,10 +8,22 @@ enum StoredBits {
     @inlinable
     static func areEqual<Value>(_ one: Value, _ other: Value) -> Bool {
         let size = MemoryLayout<Value>.size
-        let haveEqualBytes = withUnsafePointer(to: one) { one in
-            withUnsafePointer(to: other) { memcmp(one, $0, size) == 0 }
+        let isCopy = withUnsafePointer(to: one) { one in
+            withUnsafePointer(to: other) { haveEqualBytes(one, $0, count: size) }
         }
-        return haveEqualBytes || areEqualWithoutPadding(one, other)
+        return isCopy || areEqualWithoutPadding(one, other)
+    }
+
+    /// Compares word by word. For a value of a few words, a call of `memcmp` takes several times as long.
+    @inlinable @inline(__always)
+    static func haveEqualBytes(_ one: UnsafeRawPointer, _ other: UnsafeRawPointer, count: Int) -> Bool {
+        for offset in stride(from: 0, to: count & ~7, by: 8) {
+            let word = one.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
+            if word != other.loadUnaligned(fromByteOffset: offset, as: UInt64.self) { return false }
+        }
+        return ((count & ~7)..<count).allSatisfy {
+            one.load(fromByteOffset: $0, as: UInt8.self) == other.load(fromByteOffset: $0, as: UInt8.self)
+        }
     }
 
     /// Returns a number of first elements that are unchanged copies of those in another collection. It is 0 unless both are arrays.
@@ -23,7 +35,8 @@ enum StoredBits {
                 guard let first = UnsafeRawPointer(one.baseAddress), let second = UnsafeRawPointer(other.baseAddress)
                 else { return 0 }
                 let count = min(one.count, other.count)
-                return (0..<count).first { memcmp(first + $0 * stride, second + $0 * stride, size) != 0 } ?? count
+                return (0..<count).first { !haveEqualBytes(first + $0 * stride, second + $0 * stride, count: size) }
+                    ?? count
             }
         }
         guard case .some(.some(let length)) = length else { return 0 }
@@ -39,7 +52,7 @@ enum StoredBits {
             first.initialize(to: one)
             (first + 1).initialize(to: other)
             defer { first.deinitialize(count: 2) }
-            return memcmp(first, first + 1, MemoryLayout<Value>.size) == 0
+            return haveEqualBytes(first, first + 1, count: MemoryLayout<Value>.size)
         }
     }
 }
