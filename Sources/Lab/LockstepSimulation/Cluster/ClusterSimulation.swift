@@ -115,8 +115,7 @@ package struct ClusterSimulation: Sendable {
             world.finish(isAtRest: false)
             return false
         }
-        let end = settled + Self.recoveryTimeouts * scenario.settings.timeout
-        if !world.run(to: end, until: { world.isAtRest }), world.violation == nil {
+        if !world.recover(), world.violation == nil {
             // A bad update or a request to leave may have waited for its group, and since have ended a member that the cluster needs.
             if world.lastEnd >= settled, !world.hasMajority {
                 world.finish(isAtRest: false)
@@ -164,10 +163,19 @@ extension ClusterWorld {
         heal()
         run(to: clock.now + 2 * timeout)
         guard hasMajority else { return false }
-        if run(to: clock.now + ClusterSimulation.recoveryTimeouts * timeout, until: { isAtRest }) {
-            return true
-        }
+        if recover() { return true }
         if hasMajority { reportStall() }
+        return false
+    }
+
+    /// Runs until all is done. Returns false if the workload has made no progress for the time that a recovery may take.
+    fileprivate func recover() -> Bool {
+        let recoveryTime = ClusterSimulation.recoveryTimeouts * scenario.settings.timeout
+        var progress: Int
+        repeat {
+            progress = workload.progress
+            if run(to: clock.now + recoveryTime, until: { isAtRest }) { return true }
+        } while workload.progress > progress
         return false
     }
 

@@ -17,6 +17,9 @@ protocol Workload: AnyObject {
     /// True if everything is done, at the nodes and elsewhere.
     var isAtRest: Bool { get }
 
+    /// A bounded count that rises while the unfinished work advances. The time for a recovery begins again when it has risen.
+    var progress: Int { get }
+
     /// A readable description of the unfinished work.
     var summary: String { get }
 
@@ -30,6 +33,10 @@ protocol Workload: AnyObject {
 
     /// Breaks reference cycles.
     func dissolve()
+}
+
+extension Workload {
+    var progress: Int { 0 }
 }
 
 /// The program of one simulated node.

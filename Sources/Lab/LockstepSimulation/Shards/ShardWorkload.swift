@@ -18,6 +18,8 @@ final class ShardWorkload: Workload, @unchecked Sendable {
     unowned let world: ClusterWorld
     /// True once a program has found all calls after the faults, with no slot moving or held.
     var isVerified = false
+    /// The different sizes that the shards have reported. A move or a queue of transactions adds new sizes as long as it advances.
+    fileprivate var sizes: Set<[Int]> = []
     /// For each program, a closure that lets it read a key at once.
     fileprivate var readers: [(String) -> Void] = []
 
@@ -62,6 +64,8 @@ final class ShardWorkload: Workload, @unchecked Sendable {
 
     var isAtRest: Bool { isVerified }
 
+    var progress: Int { sizes.count }
+
     var summary: String {
         book.firstMissing.map { "call \($0) has not run" } ?? "a slot is held or moving, or a shard does not answer"
     }
@@ -102,6 +106,9 @@ private final class ShardProgram: Program, @unchecked Sendable {
         var tuning = workload.setup.tuning
         // An injected bug must be found by the checkers of the calls, so the invariants stay out of such a run.
         if tuning.injectedBug == nil {
+            tuning.reportSizes = { [weak self] sizes in
+                if let self, isAlive { workload.sizes.insert(sizes) }
+            }
             tuning.reportViolation = { [weak self] violation in
                 guard let self, isAlive else { return }
                 world.report(Violation(.integrity, violation.description))

@@ -83,6 +83,8 @@ extension ShardUpdate {
             try shard.checkInvariants()
             // Before its first epoch, each shard has all the entries with which its actor begins.
             guard shard.state.epoch > 0 else { return }
+            let waiting = shard.state.holds.values.reduce(0) { $0 + 1 + $1.queue.count }
+            shard.tuning.reportSizes?([index, shard.state.pointers.slots(of: index).slotCount, waiting])
             let strays =
                 countEntries().inOtherSlots
                 + RangeSet(Slot.all).subtracting(presentSlots).ranges.map(shard.work.count).reduce(0, +)
