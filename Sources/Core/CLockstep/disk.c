@@ -51,6 +51,13 @@ uint32_t lockstep_crc32c(uint32_t crc, const void *bytes, size_t count) {
 
 int lockstep_bypass_cache(int descriptor) { return fcntl(descriptor, F_SETFL, O_DIRECT) == 0 ? 0 : -errno; }
 
+int lockstep_use_cache(int descriptor) {
+    int flags = fcntl(descriptor, F_GETFL);
+    if (flags < 0) return -errno;
+    if (!(flags & O_DIRECT)) return -EALREADY;
+    return fcntl(descriptor, F_SETFL, flags & ~O_DIRECT) == 0 ? 0 : -errno;
+}
+
 int lockstep_start_writeback(int descriptor) {
     return sync_file_range(descriptor, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) == 0 ? 0 : -errno;
 }

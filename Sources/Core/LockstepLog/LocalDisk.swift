@@ -134,15 +134,24 @@ private final class LocalFile: DiskFile {
     func size() throws(LogError) -> Int { try attempt("read", path) { lseek(descriptor, 0, SEEK_END) } }
 
     func read(into bytes: UnsafeMutableRawBufferPointer, at offset: Int) throws(LogError) -> Int {
-        try attempt("read", path) { pread(descriptor, bytes.baseAddress, bytes.count, offset) }
+        try access("read") { pread(descriptor, bytes.baseAddress, bytes.count, offset) }
     }
 
     func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(LogError) {
         var done = 0
         while let start = bytes.baseAddress, done < bytes.count {
-            done += try attempt("write to", path) {
-                pwrite(descriptor, start + done, bytes.count - done, offset + done)
-            }
+            done += try access("write to") { pwrite(descriptor, start + done, bytes.count - done, offset + done) }
+        }
+    }
+
+    /// Reads or writes, through the cache from now on if direct access is refused. An overlay on tmpfs refuses it only at this point.
+    private func access(_ action: String, _ call: () -> Int) throws(LogError) -> Int {
+        try attempt(action, path) {
+            let count = call()
+            guard count < 0, errno == EINVAL, lockstep_use_cache(descriptor) == 0 else { return count }
+            // After a failed sync the cache holds bytes that the disk lacks.
+            posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED)
+            return call()
         }
     }
 

@@ -18,6 +18,17 @@ struct DataDirectoryTests {
         #expect(lockstep_crc32c_portable(lockstep_crc32c(0, "1234", 4), "56789", 5) == 0xE306_9283)
     }
 
+    /// An overlay on tmpfs refuses every direct write, and other file systems refuse one that is no whole block.
+    @Test("A file whose direct write is refused continues through the cache")
+    func refusedDirectWrite() throws {
+        let path = FileManager.default.temporaryDirectory.appending(path: UUID().uuidString).path
+        try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
+        defer { #expect(throws: Never.self) { try FileManager.default.removeItem(atPath: path) } }
+        let file = try LocalDisk(path).open("log", forWriting: true, isDirect: true)
+        try [UInt8(1), 2, 3].withUnsafeBytes { try file.write($0, at: 0) }
+        #expect(FileManager.default.contents(atPath: "\(path)/log") == Data([1, 2, 3]))
+    }
+
     /// Runs a test on the directory of an ended node, and checks that it changes no file.
     private func withUntouchedDirectory(_ body: (DurableCluster) async throws -> Void) async throws {
         try await DurableCluster.with { cluster in

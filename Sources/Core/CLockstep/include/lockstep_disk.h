@@ -14,6 +14,9 @@ uint32_t lockstep_crc32c_portable(uint32_t crc, const void *bytes, size_t count)
 /// Lets the reads and writes of a file bypass the page cache. Some file systems refuse that.
 int lockstep_bypass_cache(int descriptor);
 
+// Undoes lockstep_bypass_cache. -EALREADY: the file uses the cache already.
+int lockstep_use_cache(int descriptor);
+
 /// Waits for the pages of a file that are on their way to the disk, and sends the other changed pages. Returns 0, or a negated errno.
 ///
 /// This makes nothing durable. A failed write that this call has reported is not reported again by the next sync.
