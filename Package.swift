@@ -368,11 +368,12 @@ let package = Package(
             ]),
         // The node that Tests/System/storage starts.
         .program("Lab/LockstepStorageFixture", ["LockstepSettings", "LockstepStorage", .logging]),
+        .c("Lab/CLockstepVerbsStandIn", settings: [.headerSearchPath("../../Core/CLockstep")]),
         .swift("Lab/LockstepTestSupport", ["CLockstep", "LockstepProcesses"]),
 
         // Tests. A target has at most about 4,000 lines, because a changed declaration recompiles all of it. `Lockstep` stands for
         // all layers of the core.
-        .tests("Core/LockstepFixtures", ["Lockstep", "LockstepCoreTesting", .logging]),
+        .tests("Core/LockstepFixtures", ["CLockstepVerbsStandIn", "Lockstep", "LockstepCoreTesting", .logging]),
         .tests("Core/LockstepActorTests", ["LockstepFixtures", .logging]),
         .tests("Core/LockstepCallTests", ["LockstepFixtures"]),
         .tests("Core/LockstepCatalogueTests", ["LockstepFixtures"]),
@@ -383,7 +384,7 @@ let package = Package(
         .tests("Core/LockstepEncodingTests", ["LockstepFixtures"]),
         .tests(
             "Core/LockstepFabricTests",
-            ["Lockstep", "LockstepCertificates", "LockstepCoreTesting", .nioCore, .nioSSL]),
+            ["LockstepCertificates", "LockstepFixtures", .nioCore, .nioSSL]),
         .tests(
             "Core/LockstepMacrosTests",
             [

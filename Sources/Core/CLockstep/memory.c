@@ -68,6 +68,22 @@ int lockstep_memory_map(size_t size, void **base) {
     return 0;
 }
 
+int lockstep_memory_prepare_for_pinning(void *base, size_t size) {
+    // A kernel without huge pages refuses this advice, and does not need it.
+    madvise(base, size, MADV_NOHUGEPAGE);
+    return madvise(base, size, MADV_DONTFORK) == 0 ? 0 : -errno;
+}
+
+int lockstep_memory_may_lock(size_t size) {
+    void *base;
+    int result = lockstep_memory_map(size, &base);
+    if (result != 0) return result;
+    // With this flag the kernel checks its limit, and allocates nothing.
+    if (mlock2(base, size, MLOCK_ONFAULT) != 0) result = -errno;
+    munmap(base, size);
+    return result;
+}
+
 // Loads a word from an address that may be unaligned.
 static uint64_t load_word(const char *from) {
     uint64_t word;

@@ -125,18 +125,17 @@ int lockstep_verbs_channel(struct ibv_context *context, struct ibv_comp_channel 
 
 void lockstep_verbs_free_channel(struct ibv_comp_channel *channel) { verbs_library.destroy_comp_channel(channel); }
 
-int lockstep_verbs_announced(struct ibv_comp_channel *channel, uint64_t *tag) {
+int lockstep_verbs_take_announcement(struct ibv_comp_channel *channel) {
     struct ibv_cq *completions;
     void *context;
     if (verbs_library.get_cq_event(channel, &completions, &context) != 0) return verbs_error(errno);
-    *tag = (uint64_t)(uintptr_t)context;
     verbs_library.ack_cq_events(completions, 1);
     return 0;
 }
 
-int lockstep_verbs_completions(struct ibv_context *context, uint32_t depth, struct ibv_comp_channel *channel, uint64_t tag,
+int lockstep_verbs_completions(struct ibv_context *context, uint32_t depth, struct ibv_comp_channel *channel,
                                struct ibv_cq **completions) {
-    *completions = verbs_library.create_cq(context, (int)depth, (void *)(uintptr_t)tag, channel, 0);
+    *completions = verbs_library.create_cq(context, (int)depth, NULL, channel, 0);
     return *completions ? 0 : verbs_error(errno);
 }
 
@@ -151,7 +150,8 @@ int lockstep_verbs_poll(struct ibv_cq *completions, struct lockstep_verbs_comple
     struct ibv_wc taken[16];
     int count = ibv_poll_cq(completions, capacity < 16 ? capacity : 16, taken);
     for (int i = 0; i < count; i++) {
-        results[i] = (struct lockstep_verbs_completion){.request = taken[i].wr_id, .status = taken[i].status};
+        results[i] = (struct lockstep_verbs_completion){
+            .request = taken[i].wr_id, .status = taken[i].status, .vendor_code = taken[i].vendor_err};
     }
     return count < 0 ? -EIO : count;
 }

@@ -42,6 +42,12 @@ static void load(void) {
     result = load_library("libibverbs.so.1", symbols, sizeof symbols / sizeof *symbols);
 }
 
+void lockstep_verbs_replace(const struct verbs_library *library) {
+    lockstep_verbs_load();
+    verbs_library = *library;
+    result = 0;
+}
+
 int lockstep_verbs_load(void) {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, load);

@@ -39,6 +39,9 @@ struct verbs_library {
 // The library's functions, filled in by lockstep_verbs_load. None is called before that has returned 0.
 extern struct verbs_library verbs_library;
 
+// Puts other functions in the library's place. A test program calls it before it has a second thread.
+void lockstep_verbs_replace(const struct verbs_library *library);
+
 // Converts the error number of a failed call, returned or in errno, to -errno.
 static inline int verbs_error(int error) { return error > 0 ? -error : -EIO; }
 

@@ -78,8 +78,8 @@ int lockstep_verbs_connect(struct ibv_qp *queue_pair, const struct lockstep_verb
         .sq_psn = path->first_packet,
         .timeout = path->timeout,
         .retry_cnt = path->retries,
-        // 7 would be for ever, and a receiver that has no request left for that long is dead.
-        .rnr_retry = 6,
+        // For ever: a receiver that is busy posts no requests, and only the failure detector decides whether it is dead.
+        .rnr_retry = 7,
     };
     mask = IBV_QP_STATE | IBV_QP_SQ_PSN | IBV_QP_TIMEOUT | IBV_QP_RETRY_CNT | IBV_QP_RNR_RETRY | IBV_QP_MAX_QP_RD_ATOMIC;
     error = verbs_library.modify_qp(queue_pair, &attributes, mask);

@@ -54,6 +54,9 @@ package protocol Fabric: AnyObject {
     /// need a wake-up.
     var isWithinHost: Bool { get }
 
+    /// True if a device writes the pushes of some peer, so that a thread which polls needs no system call to receive them.
+    var hasRDMAPeers: Bool { get }
+
     /// Returns true if a peer's region is that peer's own memory.
     func sharesMemory(with peer: Peer) -> Bool
 }
@@ -68,6 +71,8 @@ extension Fabric {
     package var watchedDoorbells: [Int] { [] }
 
     package var isWithinHost: Bool { false }
+
+    package var hasRDMAPeers: Bool { false }
 
     package func sharesMemory(with peer: Peer) -> Bool { false }
 

@@ -10,7 +10,7 @@ import Synchronization
 /// checked exhaustively.
 ///
 /// **Between hosts** a ``RemoteLink`` copies pushed data into the peer's copy. Over TCP the thread reads its sockets itself, and sleeps on
-/// them (``FabricSockets``). Over RDMA, a waking push raises the same wake word as that process's own threads.
+/// them (``FabricSockets``). Over RDMA, it sleeps in the same way on the device's completion channel.
 package final class NodeFabric: Fabric {
     private let own: SharedMemoryRegion
     private let me: Peer
@@ -20,6 +20,7 @@ package final class NodeFabric: Fabric {
     @exclusivity(unchecked) private var waitSet = WaitSet([] as [WatchedWord])
     @exclusivity(unchecked) private var rings: [DoorbellRing] = []
     @exclusivity(unchecked) package private(set) var watchedDoorbells: [Int] = []
+    @exclusivity(unchecked) package private(set) var hasRDMAPeers = false
     private let links = ThreadBound<[SharedMemoryLink]>([])
     private let remotes = ThreadBound<[RemotePeer]>([])
     /// The number of consecutive attempts to park that a peer had not acknowledged.
@@ -112,6 +113,7 @@ package final class NodeFabric: Fabric {
             if !rings[place].shares.contains(link.partitions) { rings[place].shares.append(link.partitions) }
         }
         updateWatched()
+        hasRDMAPeers = remotes.value.contains { $0.memory is VerbsMemory }
         waitSet = WaitSet(words + [own.region.peerRegion.watchedWord(channel.ownWakeOffset)])
     }
 
@@ -186,11 +188,11 @@ package final class NodeFabric: Fabric {
         }
     }
 
-    /// The sockets that this thread reads; nil if it has never had a peer over TCP.
+    /// The sockets that this thread reads; nil if it has never had a peer on another host.
     private var sockets: FabricSockets? { own.existingSockets(of: channel) }
 
     package func poll() {
-        if sockets?.serve() == true { hasServedSockets = true }
+        if sockets?.poll() == true { hasServedSockets = true }
         for place in remotes.value.indices { remotes.value[place].link.poll() }
     }
 

@@ -130,6 +130,10 @@ package struct Setting: Sendable {
             "pollers", \.pollers, Formats.pollers, default: "automatic",
             "The number or the NUMA nodes of the threads that move messages and run replicas."),
         Setting(
+            "spinTime", \.spinTime, Formats.duration.optional,
+            "How long a poller with a core of its own polls before it sleeps. If not set, 100ms over RDMA, and otherwise 0.1 ms."
+        ),
+        Setting(
             "rdmaGidIndex", \.rdmaGidIndex, Formats.count.optional,
             "The index of the RDMA port's address, from 0 to 255. If not set, the node chooses an address."),
         Setting(

@@ -26,13 +26,12 @@ enum FabricKind: CaseIterable, Sendable {
         /// TCP with TLS, the default between hosts.
         case tls
     #endif
-    /// Two RDMA devices of this host, where there are as many.
+    /// Two RDMA devices, which are imitated outside the rig.
     case verbs
 
     /// `LOCKSTEP_TEST_VERBS=1` leaves the others out: in an emulated guest they take minutes, and run outside as well.
     static var allCases: [FabricKind] {
-        let verbs: [FabricKind] = VerbsHost.hasTwo ? [.verbs] : []
-        return (getenv("LOCKSTEP_TEST_VERBS") == nil ? [.sharedMemory, .copied] + streams : []) + verbs
+        (getenv("LOCKSTEP_TEST_VERBS") == nil ? [.sharedMemory, .copied] + streams : []) + [.verbs]
     }
 
     static var streams: [FabricKind] {

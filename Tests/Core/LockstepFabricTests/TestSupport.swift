@@ -72,9 +72,12 @@ enum OwnProcess {
         }.count
     }
 
-    static func mapCount(naming name: String) throws -> Int {
-        let maps = try String(contentsOfFile: "/proc/self/maps", encoding: .utf8)
-        return maps.split(separator: "\n").filter { $0.contains(name) }.count
+    static func mapCount(naming name: String) throws -> Int { try lines(of: "maps").count { $0.contains(name) } }
+
+    /// Returns the lines of a file in /proc/self. `String(contentsOfFile:)` would return only its first page.
+    static func lines(of name: String) throws -> [Substring] {
+        let data = try FileHandle(forReadingFrom: URL(filePath: "/proc/self/\(name)")).readToEnd()
+        return String(decoding: data ?? Data(), as: UTF8.self).split(separator: "\n")
     }
 }
 

@@ -1,14 +1,11 @@
-import Foundation
 import LockstepFabric
 import Logging
-import Testing
 
 @testable import Lockstep
 
-/// Three hosts, each with a device of its own, in one kernel.
+/// A cluster on three hosts, each with an RDMA device of its own.
 struct Rig {
-    static var isHere: Bool { Set(RDMAPort.all().map(\.device)).isSuperset(of: ["rdma1", "rdma2", "rdma3"]) }
-
+    let hosts: RDMAHosts
     let cluster: String
 
     /// Everything takes many times as long in a guest that is emulated.
@@ -16,7 +13,8 @@ struct Rig {
 
     init(
         _ cluster: String = "rig-\(UInt64.random(in: .min ... .max))", failureTimeout: Duration = .seconds(3)
-    ) {
+    ) throws {
+        hosts = try RDMAHosts()
         self.cluster = cluster
         self.failureTimeout = failureTimeout
     }
@@ -25,11 +23,14 @@ struct Rig {
         var configuration = NodeConfiguration(cluster: cluster, name: node, expecting: 3)
         configuration.fabric = fabric
         let isSeed = ["a", "b", "c"].contains(node)
-        configuration.listen = NodeAddress("10.77.0.\(host)", port: isSeed ? 7400 : 0)
-        configuration.seeds = (1...3).map { NodeAddress("10.77.0.\($0)", port: 7400) }
+        configuration.listen = NodeAddress(hosts.address(of: host), port: isSeed ? 7400 : 0)
+        configuration.seeds = (1...3).map { NodeAddress(hosts.address(of: $0), port: 7400) }
         configuration.failureTimeout = failureTimeout
-        // All of it is locked, for the node itself and for each peer.
-        configuration.regionBytes = 16 << 20
+        configuration.isAloneOnHost = true
+        configuration.rdmaStandIn = hosts.standInFolder
+        configuration.key = .secret(Array(cluster.utf8) + repeatElement(0, count: 16))
+        // The nodes share their cores with each other, and with other tests.
+        configuration.spinTime = .microseconds(100)
         return configuration
     }
 
@@ -44,9 +45,11 @@ struct Rig {
     }
 
     /// Nodes a, b and c on the hosts 1, 2 and 3.
-    func found(rejoin: NodeConfiguration.Rejoin = .never) async throws -> [Node] {
+    func found(rejoin: NodeConfiguration.Rejoin = .never, fabric: FabricChoice = .verbs(.plaintext)) async throws
+        -> [Node]
+    {
         func join(_ node: String, on host: Int) async throws -> Node {
-            var configuration = configuration(node, on: host)
+            var configuration = configuration(node, on: host, fabric: fabric)
             configuration.rejoin = rejoin
             return try await self.join(configuration)
         }
@@ -54,15 +57,5 @@ struct Rig {
         async let b = join("b", on: 2)
         async let c = join("c", on: 3)
         return try await [a, b, c]
-    }
-
-    /// Pulls a host's cable, or plugs it in again, with the functions of the rig.
-    func run(_ command: String) throws {
-        let process = Process()
-        process.executableURL = URL(filePath: "/bin/bash")
-        process.arguments = ["-c", ". /run/rig/hosts; \(command)"]
-        try process.run()
-        process.waitUntilExit()
-        #expect(process.terminationStatus == 0)
     }
 }

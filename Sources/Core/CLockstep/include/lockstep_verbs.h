@@ -80,11 +80,11 @@ void lockstep_verbs_deregister(struct ibv_mr *memory);
 // Creates a channel on which armed queues announce completions. The descriptor never blocks and belongs to the channel.
 int lockstep_verbs_channel(struct ibv_context *context, struct ibv_comp_channel **channel, int *descriptor);
 void lockstep_verbs_free_channel(struct ibv_comp_channel *channel);
-// Takes the tag of a queue that has announced a completion. -EAGAIN: none has.
-int lockstep_verbs_announced(struct ibv_comp_channel *channel, uint64_t *tag);
+// Takes the announcement of one queue. -EAGAIN: no queue has announced a completion.
+int lockstep_verbs_take_announcement(struct ibv_comp_channel *channel);
 
 // A queue of completions. The channel may be null.
-int lockstep_verbs_completions(struct ibv_context *context, uint32_t depth, struct ibv_comp_channel *channel, uint64_t tag,
+int lockstep_verbs_completions(struct ibv_context *context, uint32_t depth, struct ibv_comp_channel *channel,
                                struct ibv_cq **completions);
 void lockstep_verbs_free_completions(struct ibv_cq *completions);
 // Makes the queue announce its next completion.
@@ -94,6 +94,8 @@ struct lockstep_verbs_completion {
     uint64_t request;
     // 0 for success; otherwise a code for lockstep_verbs_status_text.
     int status;
+    // The adapter's own code for a failure, which its vendor can interpret.
+    uint32_t vendor_code;
 };
 
 // Takes up to `capacity` completions, and returns their number.

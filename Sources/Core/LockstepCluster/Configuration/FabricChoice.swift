@@ -1,12 +1,10 @@
 /// The transport between the nodes of a cluster. A transport requested by name is used, or joining fails.
 public enum FabricChoice: Sendable, Hashable {
-    /// Shared memory between nodes of one host. Between hosts, RDMA where both nodes have a device that reaches the
-    /// other, and otherwise TCP; the log and `lockstep status` say which, and why. Nodes that have neither
-    /// ``NodeConfiguration/listen`` nor ``NodeConfiguration/seeds`` are all on one host.
+    /// Shared memory between nodes of one host, and TCP between hosts. Nodes that have neither ``NodeConfiguration/listen`` nor
+    /// ``NodeConfiguration/seeds`` are all on one host.
     ///
-    /// RDMA traffic is not encrypted, whatever protects the connections: where the network of the devices is not yours
-    /// alone, choose ``tcp(_:)``. ``NodeConfiguration/regionBytes`` of memory are locked for a node that uses RDMA, and
-    /// as many for each peer that it reaches over RDMA. A node uses TCP where that would lock more than a quarter of its memory.
+    /// RDMA traffic is not encrypted, so only `.auto(.plaintext)` uses RDMA between hosts, where both nodes have a device that
+    /// reaches the other. The log and `lockstep status` say which transport connects two nodes, and why.
     case auto(Security = .tls())
     /// Memory that the processes of one host share: they need no address and no port.
     case sharedMemory
@@ -19,8 +17,7 @@ public enum FabricChoice: Sendable, Hashable {
     case tcp(Security = .tls())
     /// RDMA (InfiniBand or RoCE v2), between nodes of any hosts, which need ``NodeConfiguration/listen`` and
     /// ``NodeConfiguration/seeds``: they agree on their devices' settings over connections that `Security` protects.
-    /// The devices' traffic is not encrypted, so their network has to be yours alone. ``NodeConfiguration/regionBytes``
-    /// of memory are locked for the node itself, and as many for each peer.
+    /// The devices' traffic is not encrypted, so their network has to be yours alone. The rings that are in use are locked in memory.
     ///
     /// Without a device, the library for it, or enough memory that may be locked, joining fails, and the error names
     /// the fix; `lockstep doctor` reports it in advance.
@@ -63,6 +60,14 @@ extension FabricChoice {
         }
     }
 
+    /// True if RDMA, which encrypts nothing, was asked for by name or is allowed by ``Security/plaintext``.
+    package var allowsRDMA: Bool {
+        switch self {
+        case .verbs, .auto(.plaintext): true
+        case .auto(.tls), .tcp, .sharedMemory: false
+        }
+    }
+
     /// True if nodes of one host share memory.
     package var sharesMemory: Bool {
         switch self {
@@ -76,7 +81,8 @@ extension FabricChoice: CustomStringConvertible {
     /// The choice of fabric, in words.
     public var description: String {
         switch self {
-        case .auto(let security): "shared memory on one host, RDMA where it leads or TCP \(security) between hosts"
+        case .auto(.plaintext): "shared memory on one host, RDMA where it leads or TCP without encryption between hosts"
+        case .auto(let security): "shared memory on one host, TCP \(security) between hosts"
         case .sharedMemory: "shared memory"
         case .tcp(let security): "TCP \(security)"
         case .verbs(let device, let port, let security):

@@ -91,6 +91,11 @@ public struct NodeConfiguration: Sendable, Hashable {
     public var bufferPoolBytes = 512 << 20
     /// The number and location of the node's threads that move messages and run replicas.
     public var pollers = NodeConfiguration.PollerPlan.automatic
+    /// The time for which a poller with a core of its own keeps polling after its last work, before it sleeps.
+    ///
+    /// If nil, a poller with peers over RDMA polls for 100 milliseconds, and any other poller for 100 microseconds. With a time of
+    /// years, a poller never sleeps. A poller that shares its core does not poll.
+    public var spinTime: Duration?
     /// The most memory that this node shares with its peers, in bytes: room for the rings of all its groups. It is
     /// taken as groups are hosted, not before.
     public var regionBytes = 1 << 30
@@ -123,6 +128,10 @@ public struct NodeConfiguration: Sendable, Hashable {
     public var reads = Reads.leased
     /// Nil unless the node belongs to a test cluster.
     package var testHooks: TestHooks?
+    /// The folder in which a test describes its imitated RDMA devices, which lock no memory.
+    package var rdmaStandIn: String?
+    /// True if a test lets this node behave as if no other node were on its host.
+    package var isAloneOnHost = false
 
     /// The behavior of a node that was excluded: the others did not hear it, since it was stopped or cut off.
     public enum Rejoin: Sendable, Hashable {
@@ -172,6 +181,7 @@ public struct NodeConfiguration: Sendable, Hashable {
             regionBytes >= ringBytes + 3 << 20 && regionBytes <= 1 << 40,
             "`regionBytes` is \(regionBytes); it must be from `ringBytes` + 3145728 to 1099511627776."
         )
+        if let spinTime { try Self.require(spinTime >= .zero, "`spinTime` is \(spinTime); it must not be negative.") }
         try Self.require(joinTimeout > .zero, "`joinTimeout` is \(joinTimeout); it must be positive.")
         try Self.require(
             failureTimeout >= .milliseconds(20) && failureTimeout <= .seconds(3600),
@@ -257,14 +267,24 @@ public struct NodeConfiguration: Sendable, Hashable {
         guard let value else { return }
         try Self.require(
             range.contains(value), "`\(name)` is \(value); it must be \(range.lowerBound) to \(range.upperBound).")
-        let mayUseRDMA =
-            switch fabric {
-            case .auto, .verbs: listen != nil
-            case .sharedMemory, .tcp: false
-            }
         try Self.require(
             mayUseRDMA,
             "`\(name)` is set, but this node never uses RDMA. Remove the setting, or choose the fabric `.verbs()`.")
+    }
+
+    private var mayUseRDMA: Bool { fabric.allowsRDMA && listen != nil }
+
+    /// Chooses the RDMA port of this node; nil if the node never uses RDMA, or if it need not and its host has no device.
+    package func chooseRDMAPort() throws(FabricError) -> RDMAChoice? {
+        guard mayUseRDMA else { return nil }
+        let folder = rdmaStandIn ?? RDMAPort.kernelFolder
+        guard case .verbs(let device, let port, _) = fabric else {
+            let ports = RDMAPort.usable(in: folder)
+            return ports.isEmpty ? nil : try RDMAChoice(among: ports, reachedAt: listen?.host, settings: verbsSettings)
+        }
+        let ports = device == nil ? RDMAPort.usable(in: folder) : RDMAPort.all(in: folder)
+        return try RDMAChoice(
+            among: ports, device: device, port: port, reachedAt: listen?.host, settings: verbsSettings)
     }
 
     package var verbsSettings: VerbsSettings {
@@ -278,7 +298,7 @@ public struct NodeConfiguration: Sendable, Hashable {
 
     /// Returns the traits of a node that runs on a host with this configuration.
     package func traits(on host: HostIdentity) -> NodeTraits {
-        NodeTraits(role, labels.located, on: fabric.sharesMemory ? host : .unshared)
+        NodeTraits(role, labels.located, on: fabric.sharesMemory && !isAloneOnHost ? host : .unshared)
     }
 
     package var membershipSettings: MembershipSettings {

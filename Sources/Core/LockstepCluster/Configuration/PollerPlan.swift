@@ -85,17 +85,7 @@ extension NodeConfiguration.PollerPlan {
 extension NodeConfiguration {
     /// The NUMA node of the RDMA device that the node is going to use, if it will use one.
     package var deviceNUMANode: Int? {
-        let choice: RDMAChoice?
         // The NUMA node is only a hint. Opening the fabric chooses the device again, and reports the error.
-        switch fabric {
-        case .verbs(let device, let port, _):
-            choice = try? RDMAChoice(
-                among: RDMAPort.all(), device: device, port: port, reachedAt: listen?.host, settings: verbsSettings)
-        case .auto where listen != nil:
-            choice = try? RDMAChoice(among: RDMAPort.all(), reachedAt: listen?.host, settings: verbsSettings)
-        case .auto, .sharedMemory, .tcp:
-            choice = nil
-        }
-        return choice?.port.numaNode
+        (try? chooseRDMAPort())?.port.numaNode
     }
 }

@@ -115,9 +115,12 @@ public struct NodeStatus: Sendable, Hashable, Codable {
         public let wakes: Int
         /// Writes that were too long for a request to hold, and too short to be read where they are: they were copied.
         public let staged: Int
+        /// Writes that announce the sleep of a thread, or answer such an announcement. Pollers with cores of their own need few.
+        public let promises: Int
 
         package init(
-            device: String, port: Int, requests: Int, doorbells: Int, completions: Int, wakes: Int, staged: Int
+            device: String, port: Int, requests: Int, doorbells: Int, completions: Int, wakes: Int, staged: Int,
+            promises: Int
         ) {
             self.device = device
             self.port = port
@@ -125,6 +128,7 @@ public struct NodeStatus: Sendable, Hashable, Codable {
             self.doorbells = doorbells
             self.completions = completions
             self.wakes = wakes
+            self.promises = promises
             self.staged = staged
         }
     }

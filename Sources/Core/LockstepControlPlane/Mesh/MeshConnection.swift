@@ -14,8 +14,11 @@ final class MeshConnection: SocketLink {
     /// The node's memory, if it is on another host, and the channels that are connected with it.
     var memory: (any RemoteMemory)?
     var channels: Set<FabricChannel> = []
-    /// The progress of the agreement on RDMA.
+    /// The progress of the agreement on RDMA, and the memory that becomes ``memory`` if the agreement succeeds.
     var rdma = RDMAStep.notBegun
+    var offered: VerbsMemory?
+    /// The next attempt to replace TCP by RDMA; nil unless this node has called, and RDMA has failed.
+    var rdmaRetry: RDMARetry?
     /// The reason for the choice of fabric.
     var reason = ""
     /// True once the node's memory is connected on all channels.
@@ -36,10 +39,13 @@ final class MeshConnection: SocketLink {
     /// The node at the other end; known from the start if it was called.
     var id: UInt64? { (node ?? called)?.id }
 
-    /// True if the node's memory was connected, and is out of reach now.
-    var isBroken: Bool { isWhole && memory?.isOpen == false }
+    /// True if the called node's probe has arrived, so that only the caller's ``MeshMessage/whole`` is missing.
+    var awaitsSwitchToRDMA: Bool { if case .awaitingWhole = rdma { true } else { false } }
 
-    var expiry: Int64 { isWhole ? .max : silentUntil }
+    /// True if the node's memory was connected, and is out of reach now. A caller that switches to RDMA may close TCP before its word arrives.
+    var isBroken: Bool { isWhole && memory?.isOpen == false && !awaitsSwitchToRDMA }
+
+    var expiry: Int64 { isWhole && !awaitsSwitchToRDMA ? .max : silentUntil }
 }
 
 /// The purpose of a connection to another host that is about to become a channel of the fabric.

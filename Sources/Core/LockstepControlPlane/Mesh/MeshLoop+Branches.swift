@@ -64,7 +64,6 @@ extension MeshLoop {
         }
         let rdma = network.rdma
         guard !rdma.isRequired else { throw .malformed("it calls over TCP a node that must not use it") }
-        caller.rdma = .ended
         if caller.reason.isEmpty {
             caller.reason = rdma.obstacle(to: node) ?? "the node \"\(node.name)\" has chosen it"
         }
@@ -92,10 +91,6 @@ extension MeshLoop {
 
     func hasAllChannels(_ link: MeshConnection) -> Bool {
         guard let network = plan.network, let memory = link.memory else { return false }
-        if memory is VerbsMemory {
-            if case .ended = link.rdma { return true }
-            return false
-        }
         return link.channels.count == memory.channels(from: network.region).count
     }
 

@@ -6,7 +6,7 @@ import Logging
 /// should lead from one to the other. If so, the caller makes its queue pairs and says how they are reached; the other
 /// connects with them, and answers with its own. Then the caller connects too, and each node in turn probes the path
 /// to the other. If only full packets are lost, the caller begins again with smaller packets. If anything else fails, they
-/// use TCP instead, unless one of them must not.
+/// use TCP instead, unless one of them must not. The caller then repeats these steps from time to time, while TCP carries their data.
 extension MeshLoop {
     /// Called when a node that this one has called has greeted.
     func chooseFabric(for link: MeshConnection, to node: MeshNode) {
@@ -16,6 +16,20 @@ extension MeshLoop {
             return callBranches(of: link, node)
         }
         offerRDMA(to: node, on: link, packetBytesMax: .max)
+    }
+
+    /// The time of the next attempt to replace TCP by RDMA.
+    var nextRDMARetry: Int64? {
+        connections.compactMap { $0.isWhole ? $0.rdmaRetry?.due : nil }.filter { $0 < .max }.min()
+    }
+
+    /// Begins the attempts to replace TCP by RDMA that are due.
+    func retryRDMA(at now: Int64) {
+        for link in connections where link.isWhole {
+            guard let node = link.node, let retry = link.rdmaRetry, retry.due <= now else { continue }
+            link.rdmaRetry?.due = .max
+            offerRDMA(to: node, on: link, packetBytesMax: .max)
+        }
     }
 
     /// Throws if RDMA is required and does not reach the node.
@@ -32,8 +46,7 @@ extension MeshLoop {
     // MARK: - Connecting
 
     private func offerRDMA(to node: MeshNode, on link: MeshConnection, packetBytesMax: UInt32) {
-        // The peer region of an earlier attempt returns to the pool, from which this attempt takes it.
-        link.memory = nil
+        link.offered = nil
         prepareRDMA(on: link) { device throws(FabricError) in
             .offer(try device.memory(of: node, packetBytesMax: packetBytesMax))
         }
@@ -47,24 +60,24 @@ extension MeshLoop {
         switch link.rdma {
         case .notBegun, .awaitingProbe:
             guard link.called == nil else { throw .outOfTurn }
-            link.memory = nil
+            link.offered = nil
             prepareRDMA(on: link) { device throws(FabricError) in
                 let peer = try VerbsEndpoint(offer)
                 let memory = try device.memory(of: node)
                 return .answer(memory, try memory.accept(peer))
             }
         case .awaitingAnswer:
-            guard let memory = link.memory as? VerbsMemory else { throw .outOfTurn }
+            guard let memory = link.offered else { throw .outOfTurn }
             prepareRDMA(on: link) { _ throws(FabricError) in
                 try memory.connect(to: VerbsEndpoint(offer))
                 return .connected
             }
-        case .preparing, .probing, .ended:
+        case .preparing, .probing, .awaitingWhole, .ended:
             throw .outOfTurn
         }
     }
 
-    /// Runs a step on a thread of its own. Pinning a peer region or resolving a route can take a second, during which the mesh
+    /// Runs a step on a thread of its own. Making queue pairs or resolving a route can take a second, during which the mesh
     /// must serve the other nodes.
     private func prepareRDMA(
         on link: MeshConnection, _ step: @escaping @Sendable (RDMADevice) throws(FabricError) -> RDMAPreparation
@@ -87,11 +100,11 @@ extension MeshLoop {
         guard case .preparing = link.rdma else { return }
         switch result {
         case .success(.offer(let memory)):
-            link.memory = memory
+            link.offered = memory
             advance(link, to: .awaitingAnswer)
             send(.rdma(memory.endpoint.bytes), on: link)
         case .success(.answer(let memory, let answer)):
-            link.memory = memory
+            link.offered = memory
             advance(link, to: .awaitingProbe)
             send(.rdma(answer.bytes), on: link)
         case .success(.connected):
@@ -110,7 +123,7 @@ extension MeshLoop {
     // MARK: - Probing
 
     private func beginProbe(on link: MeshConnection) {
-        guard let memory = link.memory as? VerbsMemory else { return }
+        guard let memory = link.offered else { return }
         do throws(FabricError) {
             advance(link, to: .probing(try VerbsProbe(memory)))
         } catch {
@@ -128,7 +141,7 @@ extension MeshLoop {
                 case .pending:
                     break
                 case .arrived:
-                    advance(link, to: isCaller ? .awaitingProbe : .ended)
+                    advance(link, to: isCaller ? .awaitingProbe : .awaitingWhole)
                     send(.probeArrived, on: link)
                 case .fullPacketsLost where isCaller:
                     offerSmallerPackets(to: node, on: link)
@@ -152,14 +165,21 @@ extension MeshLoop {
     func noteProbeArrived(of node: MeshNode, over link: MeshConnection) throws(ControlError) {
         guard case .awaitingProbe = link.rdma else { throw .outOfTurn }
         guard link.called != nil else { return beginProbe(on: link) }
-        advance(link, to: .ended)
         send(.whole, on: link)
+        switchToRDMA(to: node, on: link)
+    }
+
+    /// Makes the probed memory that of the node. If that replaces TCP, the membership takes it for a channel that broke and opened again.
+    func switchToRDMA(to node: MeshNode, on link: MeshConnection) {
+        advance(link, to: .ended)
+        link.memory = link.offered.take()
+        link.rdmaRetry = nil
         announce(node, link)
     }
 
     /// Begins again with new queue pairs, because a connected queue pair cannot change the size of its packets.
     func offerSmallerPackets(to node: MeshNode, on link: MeshConnection) {
-        guard let size = (link.memory as? VerbsMemory)?.packetSize else { return }
+        guard let size = link.offered?.packetSize else { return }
         do throws(FabricError) {
             offerRDMA(to: node, on: link, packetBytesMax: try size.nextSmaller())
         } catch {
@@ -170,19 +190,16 @@ extension MeshLoop {
     /// Gives up RDMA to a node that it does not reach after all. `telling` is nil if the other node found that out.
     func avoidRDMA(_ sentence: String, telling node: MeshNode?, on link: MeshConnection) {
         guard let other = link.node else { return }
-        link.memory?.close()
-        link.memory = nil
-        advance(link, to: .ended)
+        link.offered = nil
+        advance(link, to: .notBegun)
         guard plan.network?.rdma.isRequired != true else {
             return giveUp(link, to: other, because: FabricError(sentence))
         }
-        noteAvoidedRDMA(sentence, to: other, on: link)
         if node != nil { send(.noRDMA(sentence: sentence.cutToSentence), on: link) }
-        if link.called != nil { callBranches(of: link, other) }
-    }
-
-    func noteAvoidedRDMA(_ sentence: String, to node: MeshNode, on link: MeshConnection) {
+        if link.called != nil { link.rdmaRetry = RDMARetry(after: link.rdmaRetry, at: lockstep_monotonic_ns()) }
+        guard !link.isWhole else { return }
         link.reason = sentence
-        plan.logger.warning("RDMA is not used", metadata: ["node": "\(node.name)", "because": "\(sentence)"])
+        plan.logger.warning("RDMA is not used", metadata: ["node": "\(other.name)", "because": "\(sentence)"])
+        if link.called != nil { callBranches(of: link, other) }
     }
 }

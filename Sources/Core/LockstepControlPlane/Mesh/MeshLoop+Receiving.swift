@@ -12,20 +12,20 @@ extension MeshLoop {
             if code == .crossed { recall(called) } else { plan.handler(.failed(called, .refused(sentence))) }
         case (.hello(let cluster, let node), nil):
             try meet(node, of: cluster, descriptor, over: link)
+        case (.whole, let node?) where link.awaitsSwitchToRDMA:
+            switchToRDMA(to: node, on: link)
         case (.whole, let node?) where !link.isWhole && link.called == nil && hasAllChannels(link):
             announce(node, link)
-        case (.rdma(let offer), let node?) where !link.isWhole:
+        case (.rdma(let offer), let node?):
             try take(offer, of: node, over: link)
         case (.probeArrived, let node?):
             try noteProbeArrived(of: node, over: link)
         case (.fullPacketsLost, let node?) where link.called != nil:
             guard case .awaitingProbe = link.rdma else { throw .outOfTurn }
             offerSmallerPackets(to: node, on: link)
-        case (.noRDMA(let sentence), _?) where !link.isWhole && !(link.memory is any StreamMemory):
+        case (.noRDMA(let sentence), _?):
+            guard link.rdma.mayFail(isCaller: link.called != nil) else { throw .outOfTurn }
             avoidRDMA(sentence, telling: nil, on: link)
-        case (.noRDMA(let sentence), let node?) where !link.isWhole && link.called == nil:
-            // A branch has its own socket, and has overtaken this message. The memory for TCP is there already.
-            noteAvoidedRDMA(sentence, to: node, on: link)
         case (.reject(_, let sentence), let node?) where !link.isWhole:
             drop(link)
             plan.handler(.failed(node, .refused(sentence)))

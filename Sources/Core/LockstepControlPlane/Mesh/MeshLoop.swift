@@ -101,12 +101,14 @@ final class MeshLoop: SocketLoop {
 
     var deadline: Int64? {
         let isProbing = connections.contains { $0.rdma.isProbing }
-        return isProbing ? lockstep_monotonic_ns() + ControlLimit.probeNanoseconds : recalls.map(\.due).min()
+        guard !isProbing else { return lockstep_monotonic_ns() + ControlLimit.probeNanoseconds }
+        return (recalls.map(\.due) + [nextRDMARetry].compactMap(\.self)).min()
     }
 
     func finishTurn() {
         lookAtProbes()
         let now = lockstep_monotonic_ns()
+        retryRDMA(at: now)
         let due = recalls.filter { $0.due <= now }
         recalls.removeAll { $0.due <= now }
         for recall in due { call(recall.node) }
@@ -173,6 +175,7 @@ extension MeshLoop {
         _ = sockets.remove(link)
         link.connection.close()
         link.rdma = .ended
+        link.offered = nil
         link.memory?.close()
         // Data from a node that said goodbye may still arrive. Otherwise both sides must see the same end.
         if link.ending != .left { (link.memory as? VerbsMemory)?.fence() }

@@ -1,10 +1,9 @@
-import Glibc
+import CLockstep
 import LockstepFabric
 import Logging
 import Synchronization
 
-/// A node's RDMA device, through which it reaches the memory of peers. It is opened when the first peer needs it, since
-/// all of the node's memory is locked from then on.
+/// A node's RDMA device, through which it reaches the memory of peers. It is opened when the first peer needs it.
 package final class RDMADevice: Sendable {
     let choice: RDMAChoice
     /// The description of the device that other nodes receive.
@@ -26,35 +25,35 @@ package final class RDMADevice: Sendable {
     /// The counts of the node's requests to the device; nil until it is opened.
     var counts: VerbsCounts? { port.withLock { $0?.counts } }
 
-    /// Opens the device, unless it is open and works. Until the port is released, one thread turns the device's completions
-    /// into wake-ups, and another thread handles its events.
+    /// Opens the device, unless it is open and works. Until the port is released, a thread handles the device's events.
     @discardableResult
     func open() throws(FabricError) -> VerbsPort {
         try port.withLock { port throws(FabricError) in
             if let port, !port.monitor.hasDeviceFailed { return port }
-            let opened = try VerbsPort(choice, own: own, settings: settings)
+            let opened = try VerbsPort(
+                choice, own: own, settings: settings,
+                startingThreadsWith: { (try? BlockingThread(name: "lockstep-relay", run: $0)) != nil },
+                report: { [logger, device = choice.port.device] in Self.log($0, of: device, to: logger) })
             do {
-                let waker = opened.waker
-                _ = try BlockingThread(name: "lockstep-rdma") { waker.serve() }
-                _ = try BlockingThread(name: "lockstep-events") { [monitor = opened.monitor, logger, choice] in
-                    monitor.serve { event in
-                        logger.warning(
-                            "the RDMA device reports an event",
-                            metadata: ["device": "\(choice.port.device)", "event": "\(event)"])
-                    }
-                }
+                _ = try BlockingThread(name: "lockstep-events") { [monitor = opened.monitor] in monitor.serve() }
             } catch {
                 throw FabricError("\(error)")
             }
-            logger.notice(
-                "RDMA locks the region of this node in memory, and a copy of the region of each peer",
-                metadata: ["device": "\(choice.port.device)", "regionBytes": "\(own.region.size)"])
             port = opened
             return opened
         }
     }
 
-    /// Creates the RDMA memory for a peer. The call blocks while memory is pinned.
+    private static func log(_ report: VerbsMonitor.Report, of device: String, to logger: Logger) {
+        switch report {
+        case .deviceEvent(let name):
+            logger.warning("the RDMA device reports an event", metadata: ["device": "\(device)", "event": "\(name)"])
+        case .brokenLink(let reason):
+            logger.warning("an RDMA link has broken", metadata: ["device": "\(device)", "because": "\(reason)"])
+        }
+    }
+
+    /// Creates the RDMA memory for a peer. The call blocks while the device makes its queue pairs.
     func memory(of node: MeshNode, packetBytesMax: UInt32 = .max) throws(FabricError) -> VerbsMemory {
         try VerbsMemory(on: open(), size: node.regionSize, pollers: node.traits.pollers, packetBytesMax: packetBytesMax)
     }
@@ -97,36 +96,23 @@ extension RDMAUse {
     /// Chooses the use of RDMA from a configuration and the devices of this host.
     ///
     /// - Throws: If a device is asked for by name and cannot be used.
-    package init(
-        _ configuration: NodeConfiguration, own: SharedMemoryRegion, logger: Logger,
-        ports readPorts: () -> [RDMAPort] = { RDMAPort.all() }
-    ) throws(FabricError) {
-        var settings = configuration.verbsSettings
-        let host = configuration.listen?.host
+    package init(_ configuration: NodeConfiguration, own: SharedMemoryRegion, logger: Logger) throws(FabricError) {
         switch configuration.fabric {
         case .sharedMemory, .tcp:
             self = .byName
-        case .verbs(let device, let port, _):
-            settings.lockedBytesMax = Self.memoryBytes(of: configuration)
-            let choice = try RDMAChoice(
-                among: readPorts(), device: device, port: port, reachedAt: host, settings: settings)
-            let device = RDMADevice(choice, own: own, settings: settings, logger: logger)
+        case .auto(.tls):
+            self = .never(because: "the cluster uses TLS, and RDMA is not encrypted")
+        case .verbs:
+            guard let device = try Self.device(for: configuration, own: own, logger: logger) else {
+                preconditionFailure("a checked configuration with the fabric `.verbs` has an address")
+            }
             // Opened now, so that a fault shows before other nodes wait for this one.
             try device.open()
             self = .required(device)
-        case .auto:
-            let ports = readPorts()
-            guard !ports.isEmpty else {
-                self = .never(because: "this host has no RDMA device")
-                return
-            }
-            // The operator has not asked for RDMA, so it must not take the memory that the replicas need.
-            settings.lockedBytesMax = Self.memoryBytes(of: configuration) / 4
+        case .auto(.plaintext):
             do throws(FabricError) {
-                let choice = try RDMAChoice(among: ports, reachedAt: host, settings: settings)
-                try Self.checkRoom(for: configuration, within: settings.lockedBytesMax)
-                if let error = VerbsLibrary.loadError { throw error }
-                self = .preferred(RDMADevice(choice, own: own, settings: settings, logger: logger))
+                let device = try Self.device(for: configuration, own: own, logger: logger)
+                self = device.map(Self.preferred) ?? .never(because: "this host has no RDMA device")
             } catch {
                 logger.warning("RDMA is not used", metadata: ["because": "\(error)"])
                 self = .never(because: error.description)
@@ -134,21 +120,24 @@ extension RDMAUse {
         }
     }
 
-    /// Returns the least of the host's memory, the limit of the control group, and the node's own limit.
-    private static func memoryBytes(of configuration: NodeConfiguration) -> Int {
-        let physical = sysconf(Int32(_SC_PHYS_PAGES)) * Int(getpagesize())
-        return min(physical, ResidentMemory.limitBytes() ?? .max, configuration.memoryLimitBytes ?? .max)
+    private static func device(for configuration: NodeConfiguration, own: SharedMemoryRegion, logger: Logger)
+        throws(FabricError) -> RDMADevice?
+    {
+        guard let choice = try configuration.chooseRDMAPort() else { return nil }
+        if let error = VerbsLibrary.loadError { throw error }
+        if configuration.rdmaStandIn == nil { try checkLockLimit(for: configuration) }
+        return RDMADevice(choice, own: own, settings: configuration.verbsSettings, logger: logger)
     }
 
-    private static func checkRoom(for configuration: NodeConfiguration, within limit: Int) throws(FabricError) {
-        let needed = configuration.regionBytes * configuration.expecting
-        guard needed < limit else {
-            throw FabricError(
-                """
-                RDMA would lock \(needed >> 20) MiB, and the fabric `.auto()` locks less than a quarter of the node's \
-                memory, which is \(limit >> 20) MiB. Lower `regionBytes` on all nodes, or choose the fabric `.verbs()`.
-                """)
-        }
+    /// Throws unless the process may lock all regions. It locks only their used parts, but reaching the limit later would break its links.
+    private static func checkLockLimit(for configuration: NodeConfiguration) throws(FabricError) {
+        let bytes = configuration.regionBytes * configuration.expecting
+        guard lockstep_memory_may_lock(bytes) != 0 else { return }
+        throw FabricError(
+            """
+            RDMA locks the rings that are in use, which may grow to \(bytes >> 20) MiB, and this process may lock less. Raise the \
+            limit with `ulimit -l unlimited`, or with LimitMEMLOCK=infinity in the systemd unit.
+            """, isConfiguration: true)
     }
 }
 
@@ -159,6 +148,6 @@ extension NodeStatus.RDMA {
         let port = device.choice.port
         self.init(
             device: port.device, port: port.number, requests: counts.requests, doorbells: counts.doorbells,
-            completions: counts.completions, wakes: counts.wakes, staged: counts.staged)
+            completions: counts.completions, wakes: counts.wakes, staged: counts.staged, promises: counts.promises)
     }
 }

@@ -2,7 +2,7 @@ import LockstepFabric
 
 /// The progress of two nodes that agree on RDMA, as one of them sees it.
 enum RDMAStep {
-    /// No offer is open. A called node returns to this step when its full packets were lost.
+    /// No offer is open.
     case notBegun
     /// Another thread registers memory or connects queue pairs.
     case preparing
@@ -12,10 +12,37 @@ enum RDMAStep {
     case probing(VerbsProbe)
     /// The other node tests the path to this node.
     case awaitingProbe
-    /// Both probes have arrived, or the nodes do not use RDMA.
+    /// Both probes have arrived, and the called node waits for the caller to say so.
+    case awaitingWhole
+    /// The nodes use RDMA, or their connection has ended.
     case ended
 
+    /// Returns true if the other node has the turn, and so may report that RDMA has failed.
+    func mayFail(isCaller: Bool) -> Bool {
+        switch self {
+        case .notBegun: !isCaller
+        case .awaitingAnswer, .awaitingProbe: true
+        case .preparing, .probing, .awaitingWhole, .ended: false
+        }
+    }
+
     var isProbing: Bool { if case .probing = self { true } else { false } }
+}
+
+/// The times at which two nodes that have fallen back to TCP try RDMA again.
+struct RDMARetry {
+    private static let firstPause: Int64 = 2_000_000_000
+    private static let pauseMax: Int64 = 30_000_000_000
+
+    private let pause: Int64
+    /// The time of the next attempt, by the monotonic clock; `.max` while the attempt runs.
+    var due: Int64
+
+    /// - Parameter previous: The attempt that has just failed; nil if that was the first attempt.
+    init(after previous: RDMARetry?, at now: Int64) {
+        pause = previous.map { min(2 * $0.pause, Self.pauseMax) } ?? Self.firstPause
+        due = now + pause
+    }
 }
 
 /// The result of a step that blocks, and therefore does not run on the mesh's thread.

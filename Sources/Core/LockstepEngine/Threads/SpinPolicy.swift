@@ -3,7 +3,9 @@
 struct SpinPolicy {
     /// The time for which a thread spins after its last work: several times the cost of sleeping and being woken. A
     /// peer that takes longer is late for another reason, and the thread's sleep adds little to the delay.
-    static let spinLimit: Int64 = 100_000
+    static let usualSpinTime: Int64 = 100_000
+    /// The same for a thread with peers over RDMA. Its sleep costs further writes and an interrupt, several times as much as a message.
+    static let spinTimeOverRDMA: Int64 = 100_000_000
     /// The time between two samples of how undisturbed the core is. A sample costs half a microsecond, and a thread
     /// that shares the core gets it for milliseconds.
     static let sampleInterval: Int64 = 100_000
@@ -39,6 +41,8 @@ struct SpinPolicy {
         var credit = SpinPolicy.lostForgiven
     }
 
+    /// The time for which this thread spins after its last work.
+    var spinTime = SpinPolicy.usualSpinTime
     private var ownership: Ownership?
     private var lastWork: Int64 = 0
     private var hasWorkedSinceParked = false
@@ -54,7 +58,7 @@ struct SpinPolicy {
             lastWork = now
             hasWorkedSinceParked = true
         }
-        guard hasWorkedSinceParked, now - lastWork < Self.spinLimit else { return rest(at: now) }
+        guard hasWorkedSinceParked, now - lastWork < spinTime else { return rest(at: now) }
         guard let ownership else { return now < claimsAgainAt ? rest(at: now) : .claim }
         return now - ownership.sampledAt < Self.sampleInterval ? .spin : .sample
     }

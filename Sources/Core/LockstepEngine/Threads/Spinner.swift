@@ -34,6 +34,11 @@ struct Spinner: ~Copyable {
     /// The time on the monotonic clock until which the thread may park: it owns a core, and has to give it back then.
     var parkLimit: Int64? { policy.idleDeadline }
 
+    /// Sets the nanoseconds for which the thread spins after its last work; nil for the time that suits its peers.
+    mutating func setSpinTime(_ time: Int64?, hasRDMAPeers: Bool) {
+        policy.spinTime = time ?? (hasRDMAPeers ? SpinPolicy.spinTimeOverRDMA : SpinPolicy.usualSpinTime)
+    }
+
     /// Records that a turn found work.
     mutating func noteWork() {
         hasWorked = true

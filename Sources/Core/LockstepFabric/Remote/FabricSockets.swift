@@ -17,11 +17,14 @@ package final class FabricSockets: Sendable {
 
     private struct Server {
         let serve: @Sendable () -> Void
+        let carriesData: Bool
     }
 
     private let ready: ReadyDescriptors
     /// The server of each socket, by its descriptor.
     private let servers = Mutex<[Int32: Server]>([:])
+    /// True if a socket carries data, which an awake thread must read too.
+    private let carriesData = Atomic(false)
     /// True while the thread sleeps on its sockets, or is about to.
     private let isAsleep = Atomic(false)
     private let relay = Mutex<ReadyDescriptors?>(nil)
@@ -37,10 +40,15 @@ package final class FabricSockets: Sendable {
     // MARK: - From any thread
 
     /// Lets the thread call `serve` whenever a socket has data or has ended. The caller must wake the thread afterwards.
-    package func add(_ socket: Int32, serve: @escaping @Sendable () -> Void) throws(FabricError) {
+    ///
+    /// - Parameter carriesData: False for a descriptor that only ends a sleep, so that an awake thread makes no system call for it.
+    package func add(_ socket: Int32, carriesData: Bool = true, serve: @escaping @Sendable () -> Void)
+        throws(FabricError)
+    {
         try servers.withLock { servers throws(FabricError) in
             try ready.watch(socket, for: .data)
-            servers[socket] = Server(serve: serve)
+            servers[socket] = Server(serve: serve, carriesData: carriesData)
+            if carriesData { self.carriesData.store(true, ordering: .relaxed) }
         }
     }
 
@@ -53,7 +61,10 @@ package final class FabricSockets: Sendable {
     package func remove(_ socket: Int32) {
         ready.forget(socket)
         // The server may hold the last reference to its connection, and is released outside the lock.
-        _ = servers.withLock { $0.removeValue(forKey: socket) }
+        _ = servers.withLock { servers in
+            defer { carriesData.store(servers.values.contains(where: \.carriesData), ordering: .relaxed) }
+            return servers.removeValue(forKey: socket)
+        }
     }
 
     /// Ends the thread's sleep on its sockets, after its wake word was raised. Returns false if the thread does not sleep on them.
@@ -65,6 +76,9 @@ package final class FabricSockets: Sendable {
     }
 
     // MARK: - For the thread
+
+    /// Serves the sockets that have data. Returns false if none had.
+    func poll() -> Bool { carriesData.load(ordering: .relaxed) && serve() }
 
     /// Serves the sockets that are ready within some nanoseconds, or at any time if the timeout is negative. Returns false if none was.
     @discardableResult

@@ -15,7 +15,7 @@ package final class SharedMemoryRegion: Sendable {
     package let pollers: Int
     /// The sockets of each thread, by the number of its channel.
     private let sockets = FabricChannel.all(pollers: PollerPartition.count).map { _ in LazySockets() }
-    private let arenaEnd = Mutex(SharedMemoryLayout.arenaOffset)
+    private let arena: Mutex<Arena>
     private let backedBytes = Atomic<Int>(0)
     private static let backedBytesOfAll = Atomic<Int>(0)
 
@@ -25,13 +25,14 @@ package final class SharedMemoryRegion: Sendable {
     package static var backedBytesOfProcess: Int { backedBytesOfAll.load(ordering: .relaxed) }
 
     /// The bytes that are allocated.
-    package var usedBytes: Int { arenaEnd.withLock { $0 } }
+    package var usedBytes: Int { arena.withLock { $0.usedBytes } }
 
     /// Makes a region of a fixed size. Memory is taken only as the arena is used.
     package init(name: String, size: Int, pollers: Int = 1) throws(FabricError) {
         precondition(
             Self.isPollerCount(pollers), "a node has as many pollers as a power of two, up to PollerPartition.count")
         self.pollers = pollers
+        arena = Mutex(Arena(size: size, start: SharedMemoryLayout.arenaOffset))
         var descriptor: Int32 = -1
         var base: UnsafeMutableRawPointer?
         let result = lockstep_region_create(name, size, &descriptor, &base)
@@ -90,15 +91,13 @@ package final class SharedMemoryRegion: Sendable {
     /// - Parameters:
     ///   - backing: The number of bytes that are backed with memory at once; nil for all. The rest must be backed before it is used
     ///     (``back(_:)``).
-    ///   - numaNode: The NUMA node for the memory, which is then aligned to whole pages.
+    ///   - numaNode: The NUMA node for the memory.
     package func allocate(
         _ count: Int, backing: Int? = nil, onNUMANode numaNode: Int? = nil
     ) throws(FabricError) -> Int {
-        try arenaEnd.withLock { arenaEnd throws(FabricError) in
-            let alignment = numaNode == nil ? 64 : Int(getpagesize())
-            let end = (arenaEnd + alignment - 1) & ~(alignment - 1)
-            let rounded = (count + alignment - 1) & ~(alignment - 1)
-            guard rounded <= region.size - end else {
+        try arena.withLock { arena throws(FabricError) in
+            var changed = arena
+            guard let (bytes, newExtents) = changed.allocate(count, on: numaNode) else {
                 throw FabricError(
                     """
                     The node's memory region of \(region.size) bytes is used up. Raise `regionBytes`, or host fewer \
@@ -107,12 +106,13 @@ package final class SharedMemoryRegion: Sendable {
                     isConfiguration: true
                 )
             }
-            if let numaNode { try prefer(numaNode, for: end..<end + rounded) }
-            try back(end..<end + (backing ?? rounded))
-            arenaEnd = end + rounded
-            backedBytes.add(backing ?? rounded, ordering: .relaxed)
-            Self.backedBytesOfAll.add(backing ?? rounded, ordering: .relaxed)
-            return end
+            if let numaNode, !newExtents.isEmpty { try prefer(numaNode, for: newExtents) }
+            let backed = bytes.prefix(backing ?? bytes.count)
+            try back(backed)
+            arena = changed
+            backedBytes.add(backed.count, ordering: .relaxed)
+            Self.backedBytesOfAll.add(backed.count, ordering: .relaxed)
+            return bytes.lowerBound
         }
     }
 

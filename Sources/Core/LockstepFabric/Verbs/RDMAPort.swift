@@ -44,6 +44,14 @@ package struct RDMAPort: Sendable, Equatable {
         }
     }
 
+    /// Returns the ports whose devices this process can open, because a container often sees all devices of its host and may use one.
+    /// If it can open none, all ports are returned, so that opening one gives the error.
+    package static func usable(in folder: String = kernelFolder) -> [RDMAPort] {
+        let ports = all(in: folder)
+        let usable = ports.filter { (try? VerbsHandle.device($0.device)) != nil }
+        return usable.isEmpty ? ports : usable
+    }
+
     /// Returns the port as the kernel shows it now.
     func readAgain() -> RDMAPort { RDMAPort(device: device, number: number, folder: folder) }
 

@@ -11,7 +11,7 @@ struct VerbsConnection: Sendable {
         let inlineBytes: Int
     }
 
-    /// At most two waking writes of a peer are in flight while this node does not poll; this leaves room for more.
+    /// The waking writes that arrive while this node does not poll. The peer's device holds further writes back until it polls again.
     static let receives = 8
 
     let sender: End
@@ -22,10 +22,10 @@ struct VerbsConnection: Sendable {
     private let slotsRegistration: VerbsHandle
     private let down = Fence()
 
-    /// - Parameter lease: The memory that the peer may write.
+    /// - Parameter extents: The memory that the peer may write.
     init(
         _ channel: FabricChannel, on port: VerbsPort, limits: lockstep_verbs_port,
-        receivingIn lease: VerbsRegionPool.Lease
+        receivingIn extents: PinnedExtents
     ) throws(FabricError) {
         let settings = port.settings
         guard settings.queueDepth <= limits.queue_depth_max, settings.queueDepth <= limits.completions_max else {
@@ -37,29 +37,29 @@ struct VerbsConnection: Sendable {
                 """
             )
         }
-        let sent = try VerbsHandle.completions(settings.queueDepth, on: port.device, announcedAt: nil, tag: 0)
+        let sent = try VerbsHandle.completions(settings.queueDepth, on: port.device, announcedAt: nil)
         var request = lockstep_verbs_queue_pair()
         request.sends = UInt32(settings.queueDepth)
         request.inline_bytes = UInt32(settings.inlineBytes)
-        let sending = try VerbsHandle.queuePair(&request, in: port.domain, completions: sent)
+        let sending = try VerbsHandle.queuePair(&request, in: port.ownExtents.domain, completions: sent)
         sender = End(
             queuePair: sending, completions: sent, number: request.number, inlineBytes: Int(request.inline_bytes)
         )
 
         let received = try VerbsHandle.completions(
-            Self.receives, on: port.device, announcedAt: port.waker.channel, tag: channel.number
+            Self.receives, on: port.device, announcedAt: port.completionChannel(of: channel)
         )
         request = lockstep_verbs_queue_pair()
         request.sends = 1
         request.receives = UInt32(Self.receives)
         let receiving = try VerbsHandle.queuePair(
-            &request, in: lease.registration.domain, completions: received, retaining: lease)
+            &request, in: extents.domain, completions: received, retaining: extents)
         receiver = End(queuePair: receiving, completions: received, number: request.number, inlineBytes: 0)
 
         let slotsSize = max(settings.queueDepth * VerbsSender.slotBytes, SharedMemoryLayout.arenaOffset)
-        slots = try RegionCopy(size: slotsSize)
+        slots = try RegionCopy(pinnable: slotsSize)
         let registered = try VerbsHandle.memory(
-            slots.region, of: slots, in: port.domain, isWritable: false
+            slots.region.bytes(0..<slotsSize), of: slots, in: port.ownExtents.domain, isWritable: false
         )
         slotsRegistration = registered.handle
         slotsKey = registered.keys.local
@@ -113,8 +113,7 @@ struct VerbsConnection: Sendable {
         var completion = lockstep_verbs_completion()
         let count = lockstep_verbs_poll(sender.completions.pointer, &completion, 1)
         guard count >= 0, completion.status == 0 else {
-            let reason = String(cString: lockstep_verbs_status_text(completion.status))
-            throw FabricError("A test write over RDMA did not reach the peer (\(reason)). \(Self.pathMend)")
+            throw FabricError("A test write over RDMA did not reach the peer (\(completion.reason)). \(Self.pathMend)")
         }
         return count > 0
     }
@@ -141,5 +140,12 @@ struct VerbsConnection: Sendable {
         down.isSet.store(true, ordering: .relaxed)
         _ = lockstep_verbs_fence(receiver.queuePair.pointer)
         _ = lockstep_verbs_fence(sender.queuePair.pointer)
+    }
+}
+
+extension lockstep_verbs_completion {
+    /// The status of a failed write in words, with the code of the adapter's vendor.
+    var reason: String {
+        "\(String(cString: lockstep_verbs_status_text(status))), vendor's code 0x\(String(vendor_code, radix: 16))"
     }
 }

@@ -13,6 +13,8 @@ package struct VerbsCounts: Sendable, Equatable {
     package var wakes = 0
     /// Writes that were copied to a slot, being too long for a request to hold them.
     package var staged = 0
+    /// Writes with which a thread announces that it sleeps or is awake, or echoes such an announcement.
+    package var promises = 0
 }
 
 /// Counts the device operations of all threads of a node.
@@ -22,12 +24,13 @@ final class VerbsCounters: Sendable {
     private let completions = Atomic(0)
     private let wakes = Atomic(0)
     private let staged = Atomic(0)
+    private let promises = Atomic(0)
 
     var counts: VerbsCounts {
         VerbsCounts(
             requests: requests.load(ordering: .relaxed), doorbells: doorbells.load(ordering: .relaxed),
             completions: completions.load(ordering: .relaxed), wakes: wakes.load(ordering: .relaxed),
-            staged: staged.load(ordering: .relaxed)
+            staged: staged.load(ordering: .relaxed), promises: promises.load(ordering: .relaxed)
         )
     }
 
@@ -38,6 +41,8 @@ final class VerbsCounters: Sendable {
     }
 
     func add(completions: Int) { self.completions.wrappingAdd(completions, ordering: .relaxed) }
+
+    func add(promises: Int) { self.promises.wrappingAdd(promises, ordering: .relaxed) }
 
     func add(staged: Int) { self.staged.wrappingAdd(staged, ordering: .relaxed) }
 }

@@ -4,9 +4,9 @@ import CLockstep
 /// that they know the cluster's key. All numbers are little-endian.
 package struct VerbsEndpoint: Sendable, Equatable {
     /// Raised whenever the meaning of any byte changes.
-    private static let version: UInt64 = 2
+    private static let version: UInt64 = 3
     /// The number of words before those of the queue pairs.
-    private static let headWords = 11
+    private static let headWords = 12
     /// The sizes of a full packet that verbs know, in bytes.
     private static let packetSizes: Set<UInt64> = [256, 512, 1024, 2048, 4096]
 
@@ -20,10 +20,12 @@ package struct VerbsEndpoint: Sendable, Equatable {
     var partitionKey: UInt16
     /// True if packets from and to the port need a global route header.
     var needsGlobalHeader: Bool
-    /// The address of the peer's copy of this node's region, and the key to write there.
+    /// The address of the peer's copy of this node's region, and the key to write the words behind it.
     var peerRegionAddress: UInt64
     var peerRegionSize: UInt64
     var peerRegionKey: UInt32
+    /// The key to write the first extent of that copy.
+    var firstExtentKey: UInt32
     /// The number of the first packet on each connection.
     var firstPacket: UInt32
     /// The queue pairs of each channel, by its number.
@@ -34,7 +36,7 @@ package struct VerbsEndpoint: Sendable, Equatable {
     package var bytes: [UInt8] {
         var words = [Self.version, isEthernet ? 1 : 0, UInt64(lid), UInt64(mtu), peerRegionAddress, peerRegionSize]
         words += [UInt64(peerRegionKey), UInt64(firstPacket), UInt64(packetBytes), UInt64(partitionKey)]
-        words.append(needsGlobalHeader ? 1 : 0)
+        words += [needsGlobalHeader ? 1 : 0, UInt64(firstExtentKey)]
         words += (senders + receivers).map { UInt64($0) }
         return words.flatMap { word in (0..<8).map { UInt8(truncatingIfNeeded: word >> ($0 * 8)) } } + gid
     }
@@ -67,6 +69,7 @@ package struct VerbsEndpoint: Sendable, Equatable {
         packetBytes = UInt32(words[8])
         partitionKey = UInt16(words[9])
         needsGlobalHeader = words[10] == 1
+        firstExtentKey = UInt32(words[11])
         let numbers = words[Self.headWords...].map { UInt32($0) }
         senders = Array(numbers.prefix(channels))
         receivers = Array(numbers.suffix(channels))
@@ -74,7 +77,7 @@ package struct VerbsEndpoint: Sendable, Equatable {
     }
 
     init(
-        of source: VerbsSource, _ settings: VerbsSettings, registration: VerbsRegionPool.Registration,
+        of source: VerbsSource, _ settings: VerbsSettings, peerRegion: Region, key: UInt32, firstExtentKey: UInt32,
         packetBytesMax: UInt32,
         connections: [VerbsConnection]
     ) {
@@ -86,9 +89,10 @@ package struct VerbsEndpoint: Sendable, Equatable {
         partitionKey = source.choice.partition.key
         // The traffic class is a field of that header.
         needsGlobalHeader = isEthernet || source.attributes.needs_global_header != 0 || settings.trafficClass != nil
-        peerRegionAddress = UInt64(UInt(bitPattern: registration.memory.region.base))
-        peerRegionSize = UInt64(registration.memory.region.size)
-        peerRegionKey = registration.key
+        peerRegionAddress = UInt64(UInt(bitPattern: peerRegion.base))
+        peerRegionSize = UInt64(peerRegion.size)
+        peerRegionKey = key
+        self.firstExtentKey = firstExtentKey
         firstPacket = .random(in: 0..<1 << 24)
         senders = connections.map(\.sender.number)
         receivers = connections.map(\.receiver.number)

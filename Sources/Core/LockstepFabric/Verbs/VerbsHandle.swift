@@ -55,15 +55,15 @@ extension VerbsHandle {
 
     /// Memory that the device may read or, if `isWritable`, peers may write. `owner` keeps it mapped.
     static func memory(
-        _ region: Region, of owner: AnyObject, in domain: VerbsHandle, isWritable: Bool
+        _ bytes: UnsafeMutableRawBufferPointer, of owner: AnyObject, in domain: VerbsHandle, isWritable: Bool
     ) throws(FabricError) -> (handle: VerbsHandle, keys: lockstep_verbs_keys) {
         var keys = lockstep_verbs_keys()
         let handle = try made(
-            "\(region.size) bytes of memory cannot be registered for RDMA",
-            mend: "Raise the limit on locked memory (`ulimit -l unlimited`), free memory, or lower `regionBytes`.",
+            "\(bytes.count) bytes of memory cannot be registered for RDMA",
+            mend: "Raise the limit on locked memory (`ulimit -l unlimited`), or free memory.",
             of: [domain, owner], free: { lockstep_verbs_deregister($0) },
             by: {
-                lockstep_verbs_register(domain.pointer, region.base, region.size, isWritable ? 1 : 0, &$0, &keys)
+                lockstep_verbs_register(domain.pointer, bytes.baseAddress, bytes.count, isWritable ? 1 : 0, &$0, &keys)
             }
         )
         return (handle, keys)
@@ -83,13 +83,13 @@ extension VerbsHandle {
 
     /// A queue of completions, which is announced at the channel if there is one.
     static func completions(
-        _ depth: Int, on device: VerbsHandle, announcedAt channel: VerbsHandle?, tag: Int
+        _ depth: Int, on device: VerbsHandle, announcedAt channel: VerbsHandle?
     ) throws(FabricError) -> VerbsHandle {
         try made(
             "The RDMA device cannot create a queue of \(depth) completions",
             mend: "Other programs may have used up its resources.",
             of: channel.map { [device, $0] } ?? [device], free: { lockstep_verbs_free_completions($0) },
-            by: { lockstep_verbs_completions(device.pointer, UInt32(depth), channel?.pointer, UInt64(tag), &$0) }
+            by: { lockstep_verbs_completions(device.pointer, UInt32(depth), channel?.pointer, &$0) }
         )
     }
 

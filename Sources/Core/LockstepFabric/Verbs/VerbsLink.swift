@@ -1,19 +1,23 @@
 import CLockstep
 
 /// One channel's link to a peer, over an RDMA device.
+///
+/// The peer asks for each further extent of its region before it writes there. This link's thread then pins the extent, and answers with its
+/// key. So only the extents in use are locked, and each lies on the NUMA node of the thread that polls it.
 final class VerbsLink: RemoteLink {
     private let memory: VerbsMemory
     private let connection: VerbsConnection
     private let own: Region
-    private let ownKey: UInt32
+    private var ownKeys = ExtentKeys()
     private let sender: VerbsSender
     /// True if the device may read long writes later: bytes of rings do not change before the peer has them. Rows of the
     /// membership do.
     private let mayReadLater: Bool
     private var promise = ParkPromise()
     private var lastWord: UInt64 = 0
-    /// The offsets of the peer's word on this node, and of this node's word on the peer.
-    private let wordOffset, ownWordOffset: Int
+    private var lastRequest: UInt64 = 0
+    /// The offsets of the peer's words on this node, and of this node's words on the peer.
+    private let words: VerbsWords
     private var completed = [lockstep_verbs_completion](
         repeating: lockstep_verbs_completion(), count: VerbsConnection.receives
     )
@@ -22,20 +26,33 @@ final class VerbsLink: RemoteLink {
         self.memory = memory
         let port = memory.port
         own = port.own.region
-        ownKey = port.ownKey
         connection = memory.connections[channel.number]
-        sender = VerbsSender(connection, to: target, port.settings, counters: port.counters)
+        words = VerbsWords(of: channel, behind: own.size)
+        sender = VerbsSender(connection, to: target, words, of: memory)
         mayReadLater = channel != .membership
-        wordOffset = VerbsMemory.wordOffset(of: channel, behind: memory.peerRegion.size)
-        ownWordOffset = VerbsMemory.wordOffset(of: channel, behind: own.size)
     }
 
     deinit { close() }
 
     func push(_ range: Range<Int>) {
+        precondition(range.upperBound <= own.size, "a push must lie within the region")
         if promise.push() { addWord() }
+        var rest = range
+        while !rest.isEmpty {
+            let extent = Extent.index(at: rest.lowerBound)
+            let piece = rest.clamped(to: Extent.range(extent, within: own.size))
+            push(piece, inExtent: extent)
+            rest = piece.upperBound..<rest.upperBound
+        }
+    }
+
+    private func push(_ range: Range<Int>, inExtent extent: Int) {
         if mayReadLater, range.count > VerbsSender.slotBytes {
-            sender.add(own.bytes(range), key: ownKey, to: range.lowerBound)
+            do throws(FabricError) {
+                sender.add(own.bytes(range), key: try ownKey(ofExtent: extent), to: range.lowerBound)
+            } catch {
+                sender.giveUp(because: error.description)
+            }
             return
         }
         for start in stride(from: range.lowerBound, to: range.upperBound, by: VerbsSender.slotBytes) {
@@ -44,19 +61,40 @@ final class VerbsLink: RemoteLink {
         }
     }
 
+    private func ownKey(ofExtent extent: Int) throws(FabricError) -> UInt32 {
+        if let key = ownKeys[extent] { return key }
+        let key = try memory.port.ownExtents.keys(ofExtent: extent).local
+        ownKeys[extent] = key
+        return key
+    }
+
     func flush(waking isWaking: Bool) {
         sender.post(waking: isWaking && promise.takeWake())
     }
 
     func poll() {
+        answerRequest()
         if sender.hasBacklog { sender.post() }
-        let word = memory.memory.peerRegion.loadAcquiring(wordOffset)
+        let word = memory.memory.peerRegion.loadAcquiring(words.promise)
         guard word != lastWord else { return }
         lastWord = word
         _ = takeWakes()
         guard promise.take(word) else { return }
         addWord()
         sender.post()
+    }
+
+    private func answerRequest() {
+        let request = memory.memory.peerRegion.loadAcquiring(words.request)
+        guard request != lastRequest else { return }
+        lastRequest = request
+        // Each request is a wake-up, and a thread that never parks takes those nowhere else.
+        _ = takeWakes()
+        do throws(FabricError) {
+            sender.grant(request, key: try memory.extents.keys(ofExtent: Int(clamping: request) - 1).remote)
+        } catch {
+            sender.giveUp(because: error.description)
+        }
     }
 
     func prepareToPark() -> Bool {
@@ -90,7 +128,8 @@ final class VerbsLink: RemoteLink {
 
     /// Queues the word of the park promise, after all earlier pushes.
     private func addWord(isLast: Bool = false) {
-        withUnsafeBytes(of: promise.word) { sender.add(copyOf: $0, to: ownWordOffset, isLast: isLast) }
+        memory.port.counters.add(promises: 1)
+        withUnsafeBytes(of: promise.word) { sender.add(copyOf: $0, to: words.promise, isLast: isLast) }
     }
 
     /// Takes the wake-ups that have come, and makes room for more. True if there were any.

@@ -9,21 +9,19 @@ package final class VerbsMemory: RemoteMemory {
     package let endpoint: VerbsEndpoint
     let port: VerbsPort
     let source: VerbsSource
-    /// The peer region and, behind it, a word for each channel in which the peer says whether it parks, and room for probes.
+    /// The peer region and, behind it, the ``VerbsWords`` of each channel, and room for probes.
     let memory: RegionCopy
+    /// The extents of the peer region that the peer has asked for.
+    let extents: PinnedExtents
+    private let tailRegistration: VerbsHandle
     let connections: [VerbsConnection]
     private let agreement = Mutex<(target: VerbsTarget, packetSize: VerbsPacketSize)?>(nil)
     private let isClosed = Atomic<Bool>(false)
 
-    /// The words of the channels, each in a cache line of its own.
-    private static let wordsSize = FabricChannel.all(pollers: PollerPartition.count).count * 64
     /// The bytes after the peer region.
-    private static let tailSize = wordsSize + VerbsProbe.byteCount
+    private static let tailSize = VerbsWords.sizeOfAll + VerbsProbe.byteCount
 
-    /// Returns the offset of a channel's word, after a peer region of `size` bytes.
-    static func wordOffset(of channel: FabricChannel, behind size: Int) -> Int { size + channel.number * 64 }
-
-    /// Creates the peer region and the queue pairs for a peer. The call blocks while the peer region is registered or zeroed.
+    /// Creates the peer region and the queue pairs for a peer. The call blocks while the device makes them.
     ///
     /// - Parameters:
     ///   - size: The size of the peer's region, and of this node's.
@@ -33,16 +31,22 @@ package final class VerbsMemory: RemoteMemory {
         self.port = port
         self.pollers = pollers
         source = try VerbsSource(port.choice.renewed(with: port.settings), on: port.device)
-        let lease = try port.pool.lease(size: size + Self.tailSize)
-        memory = lease.registration.memory
+        memory = try RegionCopy(pinnable: size + Self.tailSize)
+        extents = try PinnedExtents(
+            of: Region(base: memory.region.base, size: size), owner: memory, isWritable: true, on: port.device,
+            monitor: port.monitor)
+        let tail = try VerbsHandle.memory(
+            memory.region.bytes(size..<memory.region.size), of: memory, in: extents.domain, isWritable: true)
+        tailRegistration = tail.handle
         peerRegion = PeerRegion(base: UnsafeRawPointer(memory.region.base), size: size)
         var connections: [VerbsConnection] = []
         for channel in FabricChannel.all(pollers: max(pollers, port.own.pollers)) {
-            connections.append(try VerbsConnection(channel, on: port, limits: source.attributes, receivingIn: lease))
+            connections.append(try VerbsConnection(channel, on: port, limits: source.attributes, receivingIn: extents))
         }
         self.connections = connections
         endpoint = VerbsEndpoint(
-            of: source, port.settings, registration: lease.registration, packetBytesMax: packetBytesMax,
+            of: source, port.settings, peerRegion: memory.region, key: tail.keys.remote,
+            firstExtentKey: try extents.keys(ofExtent: 0).remote, packetBytesMax: packetBytesMax,
             connections: connections)
         port.monitor.watch(self)
     }
@@ -97,7 +101,8 @@ package final class VerbsMemory: RemoteMemory {
         for (channel, connection) in zip(channels(from: port.own), connections) {
             try connection.connect(channel, from: source.choice, to: peer, by: path, firstPacket: own.firstPacket)
         }
-        let target = VerbsTarget(address: peer.peerRegionAddress, key: peer.peerRegionKey)
+        let target = VerbsTarget(
+            address: peer.peerRegionAddress, key: peer.peerRegionKey, firstExtentKey: peer.firstExtentKey)
         let packetSize = VerbsPacketSize(bytes: path.mtu, portBytes: min(own.mtu, peer.mtu))
         agreement.withLock { $0 = (target, packetSize) }
     }
@@ -110,7 +115,7 @@ package final class VerbsMemory: RemoteMemory {
     var target: VerbsTarget { agreed.target }
 
     /// The offset in the peer's memory at which probes write.
-    var probeOffset: Int { port.own.region.size + Self.wordsSize }
+    var probeOffset: Int { port.own.region.size + VerbsWords.sizeOfAll }
 
     /// The size of packets to a connected peer.
     package var packetSize: VerbsPacketSize { agreed.packetSize }
@@ -140,5 +145,8 @@ package final class VerbsMemory: RemoteMemory {
 /// The location of a peer's copy of this node's region.
 struct VerbsTarget: Sendable {
     let address: UInt64
+    /// The key of the bytes behind the copy. Each extent of the copy has a key of its own.
     let key: UInt32
+    /// The first extent has the doorbells and the membership's rows, so it is pinned from the start.
+    let firstExtentKey: UInt32
 }

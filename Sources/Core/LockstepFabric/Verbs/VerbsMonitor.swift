@@ -3,10 +3,13 @@ import Glibc
 import Synchronization
 
 /// Reads the asynchronous events of a device, and fences the connections that an event has made useless, so that their
-/// nodes reconnect without waiting for the device's timeout. It also frees peer regions that stay unused.
+/// nodes reconnect without waiting for the device's timeout. It also unpins the memory that other threads have let go of.
 package final class VerbsMonitor: Sendable {
-    /// The least time for which an unused peer region stays registered: enough for a peer to restart.
-    private static let spareMilliseconds: Int32 = 30_000
+    /// An occurrence that an operator should find in the log.
+    package enum Report: Sendable {
+        case deviceEvent(name: String)
+        case brokenLink(reason: String)
+    }
 
     private struct Watched {
         weak var memory: VerbsMemory?
@@ -15,24 +18,50 @@ package final class VerbsMonitor: Sendable {
     private let choice: RDMAChoice
     private let device: VerbsHandle
     private let descriptor: Int32
-    private let pool: VerbsRegionPool
-    private let waker: VerbsWaker
+    let report: @Sendable (Report) -> Void
+    /// An event that is raised when there are registrations to release, and at the end.
+    private let news: Int32
+    /// The registrations to release; nil after ``end()``.
+    private let released = Mutex<[VerbsHandle]?>([])
     private let watched = Mutex<[Watched]>([])
     private let isFailed = Atomic(false)
 
     init(
-        _ choice: RDMAChoice, on device: VerbsHandle, _ pool: VerbsRegionPool, endingWith waker: VerbsWaker
+        _ choice: RDMAChoice, on device: VerbsHandle, report: @escaping @Sendable (Report) -> Void
     ) throws(FabricError) {
         let descriptor = lockstep_verbs_events(device.pointer)
         guard descriptor >= 0 else {
             throw .system(
                 "The events of the RDMA device cannot be read", -descriptor, mend: "Load the device's driver again.")
         }
+        let news = lockstep_event_make()
+        guard news >= 0 else {
+            throw .system("An event cannot be allocated", -news, mend: "Raise the limit on open files of this process.")
+        }
+        self.news = news
         self.choice = choice
         self.device = device
         self.descriptor = descriptor
-        self.pool = pool
-        self.waker = waker
+        self.report = report
+    }
+
+    deinit { close(news) }
+
+    /// Lets the monitor's thread drop the last references to some registrations. After ``end()`` the caller drops them.
+    ///
+    /// - Parameter take: Gives the registrations up. It runs under a lock, so that the caller keeps no reference.
+    func release(_ take: () -> [VerbsHandle]) {
+        released.withLock { released in
+            let registrations = take()
+            released? += registrations
+        }
+        lockstep_event_raise(news)
+    }
+
+    /// Makes a current or later call of ``serve()`` return.
+    func end() {
+        _ = released.withLock { $0.take() }
+        lockstep_event_raise(news)
     }
 
     /// True if the device was reset or removed, and must be opened again.
@@ -47,23 +76,21 @@ package final class VerbsMonitor: Sendable {
     }
 
     /// Handles events until the port is released. It blocks: run it on a thread of its own.
-    ///
-    /// - Parameter report: Receives the name of each event that affects this node.
-    package func serve(report: (String) -> Void) {
+    package func serve() {
         while true {
             // The descriptor of a removed device reports an error for ever, and `poll` skips a negative descriptor.
             var waits = [
                 pollfd(fd: hasDeviceFailed ? -1 : descriptor, events: Int16(POLLIN), revents: 0),
-                pollfd(fd: waker.leaving, events: Int16(POLLIN), revents: 0),
+                pollfd(fd: news, events: Int16(POLLIN), revents: 0),
             ]
-            guard poll(&waits, 2, Self.spareMilliseconds) >= 0 else { continue }
-            if waits[1].revents != 0 { return }
+            guard poll(&waits, 2, -1) >= 0 else { continue }
+            lockstep_event_clear(news)
+            guard released.withLock({ $0 == nil ? nil : exchange(&$0, with: []) }) != nil else { return }
             var event = lockstep_verbs_event()
             while lockstep_verbs_take_event(device.pointer, &event) == 0 {
-                if handle(event) { report(String(cString: event.text)) }
+                if handle(event) { report(.deviceEvent(name: String(cString: event.text))) }
             }
             if waits[0].revents & ~Int16(POLLIN) != 0 { noteDeviceFailure() }
-            pool.releaseSpares(returnedBefore: lockstep_monotonic_ns() - Int64(Self.spareMilliseconds) * 1_000_000)
         }
     }
 

@@ -2,44 +2,54 @@ import CLockstep
 
 /// An opened port of an RDMA device, with the memory that this node pushes from.
 ///
-/// Queue pairs that send are in one protection domain, with the node's own region, which is thus registered once. Queue
-/// pairs that receive are in a separate domain for each peer, with its peer region and nothing else, so only that peer can
-/// write it.
+/// Queue pairs that send are in one protection domain, with the node's own region, of which each extent is thus registered once. Queue
+/// pairs that receive are in a separate domain for each peer, with its peer region and nothing else, so only that peer can write it.
 package final class VerbsPort: Sendable {
     package let choice: RDMAChoice
     let settings: VerbsSettings
     let own: SharedMemoryRegion
     let device: VerbsHandle
-    let domain: VerbsHandle
-    /// The key of the node's own region.
-    let ownKey: UInt32
-    private let ownMemory: VerbsHandle
-    package let waker: VerbsWaker
+    let ownExtents: PinnedExtents
+    /// The completion channel of each thread, by the number of its channel.
+    private let completionChannels: [VerbsCompletionChannel]
     package let monitor: VerbsMonitor
-    let pool: VerbsRegionPool
     let counters = VerbsCounters()
 
     /// The requests of this node to the device so far.
     package var counts: VerbsCounts { counters.counts }
 
-    /// Opens a port for the node that has the region `own`, and pins the whole region in RAM.
+    /// Opens a port for the node that has the region `own`. It pins no memory yet.
+    ///
+    /// - Parameters:
+    ///   - startThread: Starts the relay of a thread that also has peers on its own host.
+    ///   - report: Receives each event of the device that affects this node, and the reason for each link that breaks.
     package init(
-        _ choice: RDMAChoice, own: SharedMemoryRegion, settings: VerbsSettings = VerbsSettings()
+        _ choice: RDMAChoice, own: SharedMemoryRegion, settings: VerbsSettings = VerbsSettings(),
+        startingThreadsWith startThread: @escaping FabricSockets.ThreadStarter,
+        report: @escaping @Sendable (VerbsMonitor.Report) -> Void
     ) throws(FabricError) {
         self.choice = choice
         self.own = own
         self.settings = settings
         device = try VerbsHandle.device(choice.port.device)
-        // A port that cannot be queried is refused before any memory is locked.
+        // A port that cannot be queried is refused before a peer waits for it.
         _ = try VerbsSource(choice, on: device)
-        pool = try VerbsRegionPool(on: device, beside: own.region.size, lockedBytesMax: settings.lockedBytesMax)
-        domain = try VerbsHandle.domain(on: device)
-        let registered = try VerbsHandle.memory(own.region, of: own, in: domain, isWritable: false)
-        ownMemory = registered.handle
-        ownKey = registered.keys.local
-        waker = try VerbsWaker(device, own: own)
-        monitor = try VerbsMonitor(choice, on: device, pool, endingWith: waker)
+        monitor = try VerbsMonitor(choice, on: device, report: report)
+        ownExtents = try PinnedExtents(of: own.region, owner: own, isWritable: false, on: device, monitor: monitor)
+        var completionChannels: [VerbsCompletionChannel] = []
+        for thread in FabricChannel.all(pollers: own.pollers) {
+            let sockets = try own.sockets(of: thread) { () throws(FabricError) in
+                try FabricSockets(startingThreadsWith: startThread)
+            }
+            completionChannels.append(try VerbsCompletionChannel(on: device, among: sockets))
+        }
+        self.completionChannels = completionChannels
     }
 
-    deinit { waker.end() }
+    deinit { monitor.end() }
+
+    /// Returns the completion channel of the thread that serves a channel.
+    func completionChannel(of channel: FabricChannel) -> VerbsHandle {
+        completionChannels[channel.thread(pollers: own.pollers).number].handle
+    }
 }

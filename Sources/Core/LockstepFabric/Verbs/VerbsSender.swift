@@ -5,12 +5,14 @@ import CLockstep
 /// Writes are collected and posted as one linked list, so that the device is told once. Data that may change later is
 /// copied to its request's slot when it is added. One request in many asks for a completion, which frees all before it.
 ///
-/// When the queue is full, further writes go to a backlog. No thread waits for room: an adapter may take seconds to give a
+/// When the queue is full, or the peer has yet to pin an extent, further writes go to a backlog. No thread waits for them: an adapter may take seconds to give a
 /// dead peer up, and the thread must serve the other peers and the view change meanwhile.
 final class VerbsSender {
     static let slotBytes = 256
     /// The time allowed for the last writes, in nanoseconds.
     private static let lastWordsMax: Int64 = 5_000_000
+
+    private static let deviceMend = "Look for an error of the adapter in the kernel's log."
 
     private struct LateWrite {
         enum Source {
@@ -27,6 +29,14 @@ final class VerbsSender {
     private let end: VerbsConnection.End
     private let slots: Region
     private let target: VerbsTarget
+    private let words: VerbsWords
+    private let memory: VerbsMemory
+    /// The keys of the extents that the peer has pinned.
+    private var keys = ExtentKeys()
+    /// The extent for which this node has last asked.
+    private var requested: Int?
+    /// The answer to the peer's request, until the queue has room for it.
+    private var dueGrant: UInt64?
     private let depth: UInt64
     private let backlogMax: Int
     private let counters: VerbsCounters
@@ -41,19 +51,23 @@ final class VerbsSender {
     /// True if the device has given up on the peer or refuses requests: no more data is sent or received.
     private(set) var isBroken = false
 
-    init(_ connection: VerbsConnection, to target: VerbsTarget, _ settings: VerbsSettings, counters: VerbsCounters) {
+    init(_ connection: VerbsConnection, to target: VerbsTarget, _ words: VerbsWords, of memory: VerbsMemory) {
+        let settings = memory.port.settings
+        self.words = words
+        self.memory = memory
         self.connection = connection
         end = connection.sender
         slots = connection.slots.region
         self.target = target
         depth = UInt64(settings.queueDepth)
         backlogMax = settings.backlogMax
-        self.counters = counters
+        counters = memory.port.counters
+        keys[0] = target.firstExtentKey
         writes.reserveCapacity(Int(LOCKSTEP_VERBS_WRITES_MAX))
     }
 
     /// True if writes wait for a later ``post(waking:)``.
-    var hasBacklog: Bool { !backlog.isEmpty }
+    var hasBacklog: Bool { !backlog.isEmpty || dueGrant != nil }
 
     private var isFull: Bool { added - done == depth }
 
@@ -61,11 +75,40 @@ final class VerbsSender {
     ///
     /// - Parameter isLast: True for a write whose completion ``drain()`` waits for.
     func add(copyOf bytes: UnsafeRawBufferPointer, to offset: Int, isLast: Bool = false) {
-        if makeRoom() {
-            stage(bytes, to: offset, isLast: isLast)
+        if makeRoom(), let key = key(at: offset) {
+            stage(bytes, to: offset, key: key, isLast: isLast)
         } else {
             postpone(.copy(Array(bytes), isLast: isLast), to: offset)
         }
+    }
+
+    /// Returns the key with which an offset is written; nil if the peer has not pinned its extent.
+    private func key(at offset: Int) -> UInt32? {
+        offset < memory.port.own.region.size ? keys[Extent.index(at: offset)] : target.key
+    }
+
+    /// Answers the peer's request for an extent. The answer passes the backlog, which may itself wait for an answer of the peer.
+    func grant(_ request: UInt64, key: UInt32) {
+        if !isBroken { dueGrant = request << 32 | UInt64(key) }
+    }
+
+    /// Takes the key of an extent if the peer has sent it, and otherwise asks for it once. The queue must have room.
+    private func fetchKey(ofExtent extent: Int) -> UInt32? {
+        let request = UInt64(extent + 1)
+        let grant = memory.memory.peerRegion.loadAcquiring(words.grant)
+        if grant >> 32 == request {
+            keys[extent] = UInt32(truncatingIfNeeded: grant)
+        } else if requested != extent {
+            requested = extent
+            stage(word: request, to: words.request)
+            // The promise to wake the peer may still be in the backlog.
+            ringDoorbell(waking: true)
+        }
+        return keys[extent]
+    }
+
+    private func stage(word: UInt64, to offset: Int) {
+        withUnsafeBytes(of: word) { stage($0, to: offset, key: target.key, isLast: false) }
     }
 
     /// Returns true if the queue has room for a write, and no earlier write waits in the backlog.
@@ -77,18 +120,18 @@ final class VerbsSender {
 
     private func postpone(_ source: LateWrite.Source, to offset: Int) {
         guard !isBroken else { return }
-        guard backlog.count < backlogMax else { return giveUp() }
+        guard backlog.count < backlogMax else { return giveUp(because: "The peer has not taken \(backlogMax) writes.") }
         backlog.append(LateWrite(source: source, offset: offset))
     }
 
-    private func stage(_ bytes: UnsafeRawBufferPointer, to offset: Int, isLast: Bool) {
+    private func stage(_ bytes: UnsafeRawBufferPointer, to offset: Int, key: UInt32, isLast: Bool) {
         guard let request = nextRequest() else { return }
         let slot = Int(request % depth) * Self.slotBytes
         slots.write(bytes, at: slot)
         let isInline = bytes.count <= end.inlineBytes
         if !isInline { counters.add(staged: 1) }
         add(
-            request, slots.bytes(slot..<slot + bytes.count), key: connection.slotsKey, to: offset,
+            request, slots.bytes(slot..<slot + bytes.count), key: connection.slotsKey, to: offset, key: key,
             flags: (isInline ? LOCKSTEP_VERBS_INLINE.rawValue : 0)
                 | (isLast ? LOCKSTEP_VERBS_SIGNALLED.rawValue : 0)
         )
@@ -96,20 +139,21 @@ final class VerbsSender {
 
     /// Adds a write of bytes in registered memory that do not change before it is done.
     func add(_ bytes: UnsafeMutableRawBufferPointer, key: UInt32, to offset: Int) {
-        if makeRoom() {
-            refer(to: bytes, key: key, at: offset)
+        if makeRoom(), let targetKey = self.key(at: offset) {
+            refer(to: bytes, key: key, at: offset, key: targetKey)
         } else {
             postpone(.registered(bytes, key: key), to: offset)
         }
     }
 
-    private func refer(to bytes: UnsafeMutableRawBufferPointer, key: UInt32, at offset: Int) {
+    private func refer(to bytes: UnsafeMutableRawBufferPointer, key: UInt32, at offset: Int, key targetKey: UInt32) {
         guard let request = nextRequest() else { return }
-        add(request, bytes, key: key, to: offset, flags: 0)
+        add(request, bytes, key: key, to: offset, key: targetKey, flags: 0)
     }
 
     private func add(
-        _ request: UInt64, _ bytes: UnsafeMutableRawBufferPointer, key: UInt32, to offset: Int, flags: UInt32
+        _ request: UInt64, _ bytes: UnsafeMutableRawBufferPointer, key: UInt32, to offset: Int, key targetKey: UInt32,
+        flags: UInt32
     ) {
         var write = lockstep_verbs_write()
         write.request = request
@@ -117,7 +161,7 @@ final class VerbsSender {
         write.length = UInt32(bytes.count)
         write.source_key = key
         write.destination = target.address + UInt64(offset)
-        write.destination_key = target.key
+        write.destination_key = targetKey
         write.flags = flags
         if (request + 1) % (depth / 4) == 0 { write.flags |= LOCKSTEP_VERBS_SIGNALLED.rawValue }
         writes.append(write)
@@ -135,19 +179,27 @@ final class VerbsSender {
     ///
     /// - Parameter isWaking: True if the last write wakes the peer.
     func post(waking isWaking: Bool = false) {
-        guard hasBacklog else { return ringDoorbell(waking: isWaking) }
-        if isWaking { backlog[backlog.endIndex - 1].isWaking = true }
-        postBacklog()
+        if backlog.isEmpty {
+            ringDoorbell(waking: isWaking)
+        } else if isWaking {
+            backlog[backlog.endIndex - 1].isWaking = true
+        }
+        if hasBacklog { postBacklog() }
     }
 
     private func postBacklog() {
         look()
-        while !isFull, let write = backlog.popFirst() {
+        if !isFull, let grant = dueGrant.take() { stage(word: grant, to: words.grant) }
+        while !isFull, let write = backlog.first,
+            let key = key(at: write.offset) ?? fetchKey(ofExtent: Extent.index(at: write.offset))
+        {
+            backlog.removeFirst()
             // A slice keeps the storage of the writes that were removed from it.
             if backlog.startIndex > backlog.count { backlog = ArraySlice(Array(backlog)) }
             switch write.source {
-            case .copy(let bytes, let isLast): bytes.withUnsafeBytes { stage($0, to: write.offset, isLast: isLast) }
-            case .registered(let bytes, let key): refer(to: bytes, key: key, at: write.offset)
+            case .copy(let bytes, let isLast):
+                bytes.withUnsafeBytes { stage($0, to: write.offset, key: key, isLast: isLast) }
+            case .registered(let bytes, let ownKey): refer(to: bytes, key: ownKey, at: write.offset, key: key)
             }
             if write.isWaking { ringDoorbell(waking: true) }
         }
@@ -161,15 +213,17 @@ final class VerbsSender {
         guard !isBroken else { return }
         if isWaking { writes[writes.count - 1].flags |= LOCKSTEP_VERBS_WAKING.rawValue }
         counters.add(requests: writes.count, doorbells: 1, wakes: isWaking ? 1 : 0)
-        guard lockstep_verbs_post(end.queuePair.pointer, writes, UInt32(writes.count)) == 0 else { return giveUp() }
+        let result = lockstep_verbs_post(end.queuePair.pointer, writes, UInt32(writes.count))
+        guard result != 0 else { return }
+        giveUp(because: FabricError.system("The device refuses writes", -result, mend: Self.deviceMend).description)
     }
 
     /// Takes the available completions.
     func look() {
         let count = lockstep_verbs_poll(end.completions.pointer, &completed, Int32(completed.count))
-        if count < 0 { return giveUp() }
+        if count < 0 { return giveUp(because: "The device's completions cannot be read. \(Self.deviceMend)") }
         for completion in completed.prefix(Int(count)) {
-            if completion.status != 0 { giveUp() }
+            if completion.status != 0 { giveUp(because: "A write has failed: \(completion.reason).") }
             done = completion.request + 1
             counters.add(completions: 1)
         }
@@ -186,10 +240,13 @@ final class VerbsSender {
     }
 
     /// Breaks both directions: a peer that hears nothing of this node cannot know when to wake it.
-    private func giveUp() {
+    func giveUp(because reason: String) {
         guard !isBroken else { return }
+        // Writes also fail because this node has closed the connections.
+        if memory.isOpen { memory.port.monitor.report(.brokenLink(reason: reason)) }
         isBroken = true
         backlog = []
+        dueGrant = nil
         connection.fence()
     }
 }

@@ -21,8 +21,6 @@ package struct VerbsSettings: Sendable, Equatable {
     package var trafficClass: UInt8?
     /// The service level of packets; nil for that of the route.
     package var serviceLevel: UInt8?
-    /// The limit of bytes that the node's region and all peer regions lock together.
-    package var lockedBytesMax = Int.max
 
     package init() {}
 

@@ -16,7 +16,7 @@ extension Finding {
             ]
         }
         return [library, routes] + ports.flatMap { findings(on: $0, root: root) } + permissions(root: root)
-            + [lockedMemory(limit: lockedMemoryLimit, isRoot: geteuid() == 0), hugePages(root: root)]
+            + [lockedMemory(limit: lockedMemoryLimit, isRoot: geteuid() == 0)]
     }
 
     private static var library: Finding {
@@ -108,26 +108,15 @@ extension Finding {
         return getrlimit(Int32(__RLIMIT_MEMLOCK.rawValue), &limit) == 0 ? UInt64(limit.rlim_cur) : 0
     }
 
-    /// Registered memory is locked: a node's own region, and one of each peer.
+    /// Registered memory is locked: the used parts of a node's own region, and of one for each peer.
     static func lockedMemory(limit: UInt64, isRoot: Bool) -> Finding {
         if isRoot || limit > 1 << 40 { return .good("This process may lock any amount of memory.") }
         let text = "This process may lock \(limit >> 20) MiB of memory."
         return limit >= 1 << 33
-            ? .good("\(text) A node needs `regionBytes` for itself and for each peer.")
+            ? .good("\(text) The limit must allow `regionBytes` for each node of the cluster.")
             : .bad(
-                "\(text) A node needs `regionBytes` for itself and for each peer.",
+                "\(text) The limit must allow `regionBytes` for each node of the cluster.",
                 fix: "Raise the limit with `ulimit -l unlimited`, or with LimitMEMLOCK=infinity in the systemd unit."
-            )
-    }
-
-    /// Regions are shared memory, which the kernel may back with huge pages.
-    static func hugePages(root: String) -> Finding {
-        let setting = KernelFile.line("\(root)sys/kernel/mm/transparent_hugepage/shmem_enabled") ?? "[never]"
-        return setting.contains("[always]") || setting.contains("[within_size]")
-            ? .good("Shared memory is backed with huge pages.")
-            : .warning(
-                "Shared memory is not backed with huge pages, so an RDMA device has more pages to look up.",
-                fix: "Run as root: echo within_size > /sys/kernel/mm/transparent_hugepage/shmem_enabled"
             )
     }
 }

@@ -65,33 +65,30 @@ struct MeshRDMATests {
         }
     }
 
-    @Test("The default fabric does not lock more than a quarter of a node's memory")
-    func autoLimitsLockedMemory() throws {
-        let port = try choice("00000000000000000000ffff0a4d0001").port
-        var configuration = NodeConfiguration(cluster: "shop", name: "a", expecting: 3)
-        configuration.memoryLimitBytes = 8 << 30
-        let large = try RDMAUse(configuration, own: .fresh(), logger: log.logger, ports: { [port] })
-        #expect(large.device == nil)
-        #expect(log.lines.contains { $0.contains("RDMA is not used") })
-        configuration.regionBytes = 16 << 20
-        let small = try RDMAUse(configuration, own: .fresh(), logger: log.logger, ports: { [port] })
-        #expect(small.device != nil)
+    @Test("The default fabric uses RDMA, which is not encrypted, only in a cluster without TLS")
+    func autoKeepsTLS() throws {
+        let rig = try Rig()
+        func use(_ fabric: FabricChoice) throws -> RDMAUse {
+            try RDMAUse(rig.configuration("a", on: 1, fabric: fabric), own: .fresh(), logger: log.logger)
+        }
+        #expect(try use(.auto()).device == nil)
+        #expect(try use(.auto(.plaintext)).device != nil)
+        #expect(try use(.verbs()).device != nil)
     }
 
     @Test(
-        "Nodes use the packets that the path carries in both directions, or else TCP", .enabled(if: Rig.isHere),
-        .serialized,
+        "Nodes use the packets that the path carries in both directions, or else TCP", .serialized,
         arguments: [
             (1, 1500, "packets of 1024 bytes"), (2, 1500, "packets of 1024 bytes"), (2, 200, "256 bytes do not"),
         ])
     func smallMTU(host: Int, mtu: Int, reason: String) async throws {
-        let rig = Rig()
-        try rig.run("limit_packets_to \(host) \(mtu)")
-        defer { #expect(throws: Never.self) { try rig.run("lift_limit \(host)") } }
+        let rig = try Rig()
+        try rig.hosts.begin(.smallMTU(host, bytes: mtu))
+        defer { #expect(throws: Never.self) { try rig.hosts.end(.smallMTU(host, bytes: mtu)) } }
         var pair: [Member] = []
-        for name in ["rdma1", "rdma2"] {
+        for name in (1...2).map(rig.hosts.device) {
             let region = SharedMemoryRegion.fresh()
-            let choice = try RDMAChoice(among: RDMAPort.all(), device: name)
+            let choice = try RDMAChoice(among: rig.hosts.ports, device: name)
             let device = RDMADevice(
                 choice, own: region, settings: VerbsSettings(givingUpAfter: rig.failureTimeout), logger: log.logger)
             pair.append(try await Member(name, in: rig.cluster, region, .preferred(device), log))

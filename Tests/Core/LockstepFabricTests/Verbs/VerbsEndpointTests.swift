@@ -4,9 +4,9 @@ import Testing
 
 @Suite("The encoding of RDMA endpoints")
 struct VerbsEndpointTests {
-    /// Version, Ethernet, LID, MTU, peer region, its size and key, first packet, packet size, partition key, global header,
+    /// Version, Ethernet, LID, MTU, peer region, its size and key, first packet, packet size, partition key, global header, first key,
     /// and two queue pairs a channel.
-    private let words: [UInt64] = [2, 1, 3, 1024, 0x7F00_0000_0000, 1 << 20, 77, 5, 512, 0xFFFF, 1, 11, 12, 13, 14]
+    private let words: [UInt64] = [3, 1, 3, 1024, 0x7F00_0000_0000, 1 << 20, 77, 5, 512, 0xFFFF, 1, 78, 11, 12, 13, 14]
 
     func bytes(_ change: (inout [UInt64]) -> Void = { _ in }) -> [UInt8] {
         var words = words

@@ -1,11 +1,12 @@
 import CLockstep
 import Foundation
+import Synchronization
 import Testing
 
 @testable import LockstepFabric
+@testable import LockstepFixtures
 
-/// Over the devices of the test rig; elsewhere there are none to test with.
-@Suite("The verbs fabric", .enabled(if: VerbsHost.hasTwo), .serialized, .timeLimit(.minutes(2)))
+@Suite("The verbs fabric", .serialized, .timeLimit(.minutes(2)))
 struct VerbsTests {
     @Test("A push too large to go inline is staged with its posted values", arguments: [0, 64])
     func staging(inlineBytes: Int) throws {
@@ -108,10 +109,12 @@ struct VerbsTests {
 
     @Test("A probe tells a path that drops full packets from a healthy path", arguments: [1500, 4200])
     func probe(mtu: Int) throws {
-        try VerbsHost.run("ip link set port2 mtu \(mtu)")
-        defer { #expect(throws: Never.self) { try VerbsHost.run("ip link set port2 mtu 4200") } }
+        let hosts = try RDMAHosts()
+        try hosts.begin(.smallMTU(2, bytes: mtu))
+        defer { #expect(throws: Never.self) { try hosts.end(.smallMTU(2, bytes: mtu)) } }
         let regions = try (0..<2).map { try SharedMemoryRegion(name: "verbs-probe-\($0)", size: regionSize) }
-        let memories = try VerbsHost.pair(regions[0], regions[1], VerbsSettings(givingUpAfter: .seconds(3)))
+        let memories = try VerbsHost.pair(
+            regions[0], regions[1], VerbsSettings(givingUpAfter: .seconds(3)), VerbsHost.choices(of: hosts))
         defer { withExtendedLifetime(memories) {} }
         var probe = try VerbsProbe(memories[1])
         var outcome = VerbsProbe.Outcome.pending
@@ -119,37 +122,132 @@ struct VerbsTests {
         #expect(outcome == (mtu == 1500 ? .fullPacketsLost : .arrived))
     }
 
-    @Test("A new connection takes the zeroed peer region of a former connection, and locked memory has a limit")
-    func regionPool() throws {
-        var settings = VerbsSettings()
-        settings.lockedBytesMax = regionSize * 5 / 2
-        let port = try VerbsHost.open(0, SharedMemoryRegion(name: "verbs-pool", size: regionSize), settings)
-        func connect() throws -> UInt32 {
-            let memory = try VerbsMemory(on: port, size: regionSize)
-            #expect(memory.peerRegion.loadAcquiring(0) == 0)
-            memory.memory.region.store(1, at: 0)
-            #expect(throws: FabricError.self) { try VerbsMemory(on: port, size: regionSize) }
-            return withExtendedLifetime(memory) { memory.endpoint.peerRegionKey }
+    @Test("Only the extents in use are locked, a push may cross them, and the end of a connection unlocks them")
+    func extents() throws {
+        let hosts = try RDMAHosts()
+        let before = try hosts.lockedBytes
+        do {
+            let link = try LinkedPair(choices: VerbsHost.choices(of: hosts), regionSize: 1 << 30)
+            #expect(try hosts.lockedBytes - before < 3 * Extent.size)
+            let range = 500 * Extent.size - 1000..<500 * Extent.size + 1000
+            link.own.bytes(range).initializeMemory(as: UInt8.self, repeating: 7)
+            link.first.push(range)
+            link.send(1)
+            #expect(link.arrived.bytes(range).allSatisfy { $0 == 7 })
+            // Each end has locked two more extents.
+            #expect(try (6 * Extent.size..<7 * Extent.size).contains(hosts.lockedBytes - before))
         }
-        let key = try connect()
-        #expect(try connect() == key)
-        port.pool.releaseSpares(returnedBefore: .max)
-        #expect(try connect() != key)
+        while try hosts.lockedBytes > before { usleep(1000) }
     }
 
-    @Test("An address that moves to another index closes its connections only, and new connections follow it")
+    @Test("Two peers that both wait for a new extent answer each other, although their queues are full")
+    func mutualRequests() throws {
+        var settings = VerbsSettings()
+        settings.queueDepth = 8
+        let link = try LinkedPair(settings, regionSize: 8 * Extent.size)
+        link.own.store(1, at: 7 * Extent.size)
+        link.other.store(1, at: 7 * Extent.size)
+        for end in [link.first, link.second] {
+            for extent in 0..<8 {
+                for _ in 0..<20 { end.push(extent * Extent.size..<extent * Extent.size + 8) }
+            }
+            end.flush(waking: false)
+        }
+        while [link.arrived, link.memory.peerRegion].contains(where: { $0.loadAcquiring(7 * Extent.size) == 0 }) {
+            link.poll()
+        }
+    }
+
+    @Test("A parked peer is woken to pin an extent")
+    func requestWakes() async throws {
+        let regions = try (0..<2).map { try SharedMemoryRegion(name: "verbs-request-\($0)", size: 4 * Extent.size) }
+        let memories = try VerbsHost.pair(regions[0], regions[1])
+        let offsets = (1..<4).map { $0 * Extent.size }
+        let isDone = Flag()
+        async let sleeping: Void = onThread {
+            let fabric = NodeFabric(own: regions[1], me: Peer(1), memories: [Peer(0): memories[0]])
+            func hasAll() -> Bool { offsets.allSatisfy { memories[0].peerRegion.loadAcquiring($0) == 1 } }
+            while !hasAll() { fabric.park(until: nil, unless: hasAll) }
+            isDone.set()
+        }
+        await onThread {
+            let fabric = NodeFabric(own: regions[0], me: Peer(0), memories: [Peer(1): memories[1]])
+            func poll(for duration: Duration) {
+                let end = ContinuousClock.now + duration
+                while .now < end { fabric.poll() }
+            }
+            for offset in offsets {
+                // The peer gets its echo meanwhile, and goes to sleep.
+                poll(for: .milliseconds(10))
+                fabric.region.storeReleasing(1, at: offset)
+                fabric.push(offset..<offset + 8, to: PeerSet([Peer(1)]))
+                fabric.notify(PeerSet([Peer(1)]), of: 0) { true }
+            }
+            while !isDone.isSet { poll(for: .milliseconds(1)) }
+        }
+        await sleeping
+    }
+
+    @Test("A peer that is busy while this node parks and pushes many times keeps its link")
+    func busyPeer() throws {
+        let link = try LinkedPair()
+        for value in 1...100 as ClosedRange<UInt64> {
+            _ = link.first.prepareToPark()
+            link.own.store(value, at: link.offset)
+            link.first.push(link.offset..<link.offset + 8)
+            link.first.flush(waking: true)
+            usleep(1000)
+        }
+        while link.memory.isOpen, link.arrived.loadAcquiring(link.offset) < 100 {
+            _ = link.second.prepareToPark()
+            link.poll()
+        }
+        #expect(link.memory.isOpen)
+    }
+
+    @Test("A write that fails is reported with its status and the vendor's code")
+    func failedWrite() throws {
+        let reasons = Mutex<[String]>([])
+        let link = try LinkedPair { report in
+            if case .brokenLink(let reason) = report { reasons.withLock { $0.append(reason) } }
+        }
+        link.second.close()
+        link.first.push(link.offset..<link.offset + 8)
+        link.first.flush(waking: false)
+        while link.memory.isOpen { _ = link.first.prepareToPark() }
+        #expect(reasons.withLock { $0.count == 1 && $0[0].contains("retry counter exceeded, vendor's code 0x") })
+    }
+
+    @Test("A child process gets no copy of a peer region")
+    func fork() throws {
+        let link = try LinkedPair()
+        let start = String(UInt(bitPattern: link.memory.memory.region.base), radix: 16)
+        let areas = try OwnProcess.lines(of: "smaps")
+        // The kernel may have merged the area with the one before it.
+        let head = try #require(
+            areas.lastIndex { line in
+                let address = line.prefix { $0.isHexDigit }
+                return line.dropFirst(address.count).first == "-"
+                    && (address.count, address) <= (start.count, start[...])
+            })
+        #expect(areas[head...].first { $0.hasPrefix("VmFlags") }?.contains(" dc") == true)
+    }
+
+    @Test(
+        "An address that moves to another index closes its connections only, and new connections follow it",
+        .enabled(if: RDMAHosts.areEmulated))
     func movedAddress() throws {
-        try VerbsHost.run("ip address add 10.78.0.1/32 dev h1")
-        defer { #expect(throws: Never.self) { try VerbsHost.run("ip address flush dev h1 to 10.78.0.0/24") } }
+        try RDMAHosts.run("ip address add 10.78.0.1/32 dev h1")
+        defer { #expect(throws: Never.self) { try RDMAHosts.run("ip address flush dev h1 to 10.78.0.0/24") } }
         func choice() throws -> RDMAChoice { try RDMAChoice(among: RDMAPort.all(), reachedAt: "10.78.0.1") }
         while try choice().address.text != "10.78.0.1" { usleep(1000) }
         let region = try SharedMemoryRegion(name: "verbs-moved", size: regionSize)
         let port = try VerbsHost.open(0, region, VerbsSettings(), [choice()])
         let memory = try VerbsMemory(on: port, size: regionSize)
         let bystander = try VerbsMemory(on: VerbsHost.open(0, region), size: regionSize)
-        try VerbsHost.run("ip address del 10.78.0.1/32 dev h1")
+        try RDMAHosts.run("ip address del 10.78.0.1/32 dev h1")
         while memory.isOpen { usleep(1000) }
-        try VerbsHost.run("ip address add 10.78.0.2/32 dev h1 && ip address add 10.78.0.1/32 dev h1")
+        try RDMAHosts.run("ip address add 10.78.0.2/32 dev h1 && ip address add 10.78.0.1/32 dev h1")
         while try choice().address.text != "10.78.0.1" { usleep(1000) }
         let moved = try VerbsMemory(on: port, size: regionSize).source.choice.address
         #expect(moved.text == "10.78.0.1" && moved.index != port.choice.address.index)
@@ -235,6 +333,7 @@ struct VerbsTests {
         var stolen = here[1].endpoint
         stolen.peerRegionAddress = here[0].endpoint.peerRegionAddress
         stolen.peerRegionKey = here[0].endpoint.peerRegionKey
+        stolen.firstExtentKey = here[0].endpoint.firstExtentKey
         try there[1].connect(to: stolen)
         try here[1].connect(to: there[1].endpoint)
         let link = there[1].open(.polling, from: regions[1])
@@ -246,21 +345,19 @@ struct VerbsTests {
         #expect(here[0].peerRegion.loadAcquiring(SharedMemoryRegion.firstAllocation) == 0)
     }
 
-    @Test("RDMA writes reach a peer over IPv6")
+    @Test("RDMA writes reach a peer over IPv6", .enabled(if: RDMAHosts.areEmulated))
     func overIPv6() throws {
         let link = try LinkedPair(choices: VerbsHost.choices { $0.addresses.removeAll(where: \.isIPv4) })
-        link.own.store(1, at: link.offset)
-        link.first.push(link.offset..<link.offset + 8)
-        link.first.flush(waking: false)
-        while link.arrived.loadAcquiring(link.offset) == 0 {}
+        link.send(1)
     }
 
     @Test("A failed setup releases all device resources", arguments: SetupFailure.allCases)
     func nothingLeaks(failure: SetupFailure) throws {
-        let before = try VerbsHost.resources()
-        #expect(throws: FabricError.self) { try failure.provoke() }
-        // The waker's thread may still be about to end.
-        while try VerbsHost.resources() != before { usleep(1000) }
+        let hosts = try RDMAHosts()
+        let before = try hosts.resources
+        #expect(throws: FabricError.self) { try failure.provoke(on: hosts) }
+        // The monitor's thread may still be about to end.
+        while try hosts.resources != before { usleep(1000) }
     }
 }
 
@@ -268,19 +365,24 @@ struct VerbsTests {
 enum SetupFailure: CaseIterable {
     case device, port, completions, room, region, path
 
-    func provoke() throws {
+    /// The imitated devices resolve no route.
+    static var allCases: [Self] {
+        [.device, .port, .completions, .room, .region] + (RDMAHosts.areEmulated ? [.path] : [])
+    }
+
+    func provoke(on hosts: RDMAHosts) throws {
         let regions = try (0..<2).map { try SharedMemoryRegion(name: "verbs-fail-\($0)", size: regionSize) }
         var settings = VerbsSettings()
-        var choices = VerbsHost.choices
+        var choices = try VerbsHost.choices(of: hosts)
         switch self {
-        case .device: choices = try VerbsHost.choices { $0.device = "nobody" }
-        case .port: choices = try VerbsHost.choices { $0.number = 9 }
+        case .device: choices = try VerbsHost.choices(of: hosts) { $0.device = "nobody" }
+        case .port: choices = try VerbsHost.choices(of: hosts) { $0.number = 9 }
         case .completions: settings.queueDepth = 1 << 30
         case .room, .region, .path: break
         }
         let port = try VerbsHost.open(0, regions[0], settings, choices)
         let memory = try VerbsMemory(on: port, size: self == .room ? 1 << 60 : regionSize)
-        var other = try VerbsMemory(on: VerbsHost.open(1, regions[1]), size: regionSize).endpoint
+        var other = try VerbsMemory(on: VerbsHost.open(1, regions[1], settings, choices), size: regionSize).endpoint
         if self == .region { other.peerRegionSize += 8 }
         // An address that no route leads to.
         if self == .path { other.gid = [UInt8](repeating: 0, count: 10) + [0xFF, 0xFF, 203, 0, 113, 1] }
@@ -290,7 +392,7 @@ enum SetupFailure: CaseIterable {
 
 /// The two ends of one channel between two hosts.
 private struct LinkedPair {
-    let own: Region
+    let own, other: Region
     let offset: Int
     let arrived: PeerRegion
     let first, second: any RemoteLink
@@ -298,13 +400,14 @@ private struct LinkedPair {
     let memory: VerbsMemory
 
     init(
-        _ settings: VerbsSettings = VerbsSettings(), channel: FabricChannel = .polling,
-        choices: [RDMAChoice] = VerbsHost.choices
+        _ settings: VerbsSettings = VerbsSettings(), channel: FabricChannel = .polling, choices: [RDMAChoice]? = nil,
+        regionSize: Int = regionSize, report: @escaping @Sendable (VerbsMonitor.Report) -> Void = { _ in }
     ) throws {
         let regions = try (0..<2).map { try SharedMemoryRegion(name: "verbs-\($0)", size: regionSize) }
-        offset = try regions[0].allocate(1024)
-        let memories = try VerbsHost.pair(regions[0], regions[1], settings, choices)
+        offset = try regions[0].allocate(2048)
+        let memories = try VerbsHost.pair(regions[0], regions[1], settings, choices, report: report)
         own = regions[0].region
+        other = regions[1].region
         arrived = memories[0].peerRegion
         memory = memories[1]
         first = memories[1].open(channel, from: regions[0])
@@ -313,4 +416,18 @@ private struct LinkedPair {
 
     /// The counts of the first node's RDMA operations.
     var counts: VerbsCounts { memory.port.counts }
+
+    func poll() {
+        first.poll()
+        second.poll()
+    }
+
+    /// Pushes a word that no test uses otherwise, and waits until it has arrived.
+    func send(_ value: UInt64) {
+        let flag = offset + 2040
+        own.store(value, at: flag)
+        first.push(flag..<flag + 8)
+        first.flush(waking: false)
+        while arrived.loadAcquiring(flag) != value { poll() }
+    }
 }

@@ -8,12 +8,11 @@ import Testing
 @testable import LockstepControlPlane
 @testable import LockstepFixtures
 
-/// Nodes that speak over the RDMA devices of the test rig, one for each; elsewhere there are none to test with.
-@Suite("A cluster over RDMA", .enabled(if: Rig.isHere), .serialized, .timeLimit(.minutes(3)))
+@Suite("A cluster over RDMA", .serialized, .timeLimit(.minutes(3)))
 struct VerbsClusterTests {
     @Test("Every member runs every update over RDMA, and a new member gets the state")
     func everyMemberRunsEveryUpdateAndANewcomerGetsTheState() async throws {
-        let rig = Rig()
+        let rig = try Rig()
         let nodes = try await rig.found()
         let ledgers = try await hostLedger(on: nodes)
         for ledger in ledgers {
@@ -22,8 +21,8 @@ struct VerbsClusterTests {
         for ledger in ledgers { #expect(try await ledger.balance(of: "x") == 60) }
         let status = try await nodes[0].status
         #expect(status.members.map(\.link) == [nil, .verbs, .verbs])
-        #expect(status.members[1].linkReason?.contains("10.77.0.1") == true)
-        #expect(status.rdma?.device == "rdma1")
+        #expect(status.members[1].linkReason?.contains(rig.hosts.address(of: 1)) == true)
+        #expect(status.rdma?.device == rig.hosts.device(of: 1))
 
         let late = try await rig.join("late", on: 1)
         let ledger = try await late.host("ledger") { Ledger(actorSystem: $0) }
@@ -35,7 +34,8 @@ struct VerbsClusterTests {
 
     @Test("Messages that wrap the ring arrive intact over RDMA")
     func messagesThatFillTheRingMoreThanOnceArriveWhole() async throws {
-        let nodes = try await Rig().found()
+        let rig = try Rig()
+        let nodes = try await rig.found()
         let ledgers = try await hostLedger(on: nodes)
         let bytes = (0..<200_000).map { UInt8(truncatingIfNeeded: $0) }
         for ledger in ledgers {
@@ -47,9 +47,9 @@ struct VerbsClusterTests {
     /// Of two members that have lost only each other, the higher rank is left out as well.
     @Test(
         "A member that is cut off rejoins when its link is restored",
-        arguments: [("cut_off 3", "heal 3"), ("cut_between 2 3", "heal_between 2 3")])
-    func cutOffMemberRejoins(cut command: String, heal: String) async throws {
-        let rig = Rig()
+        arguments: [RDMAHosts.Fault.cutOff(3), .cutBetween(2, 3)])
+    func cutOffMemberRejoins(fault: RDMAHosts.Fault) async throws {
+        let rig = try Rig()
         var cut = rig.configuration("c", on: 3)
         cut.rejoin = .automatically
         let configuration = cut
@@ -59,12 +59,12 @@ struct VerbsClusterTests {
         let nodes = try await [a, b, c]
         let ledgers = try await hostLedger(on: nodes)
         #expect(try await ledgers[2].deposit(5, to: "x") == 5)
-        try rig.run(command)
+        try rig.hosts.begin(fault)
         let left = try await nodes[0].view { $0.members.count == 2 }
         #expect(nodes[0].names(in: left) == ["a", "b"])
         #expect(try await ledgers[0].deposit(1, to: "x") == 6)
         await #expect(throws: LockstepError.self) { _ = try await ledgers[2].deposit(1, to: "y") }
-        try rig.run(heal)
+        try rig.hosts.end(fault)
         let healed = try await nodes[1].view { $0.number > left.number && $0.members.count == 3 }
         #expect(nodes[1].names(in: healed) == ["a", "b", "c"])
         while (try? await ledgers[2].balance(of: "x")) != 6 { try await Task.sleep(for: .milliseconds(10)) }
@@ -75,12 +75,12 @@ struct VerbsClusterTests {
     /// No member has a majority during the outage. A member that is reached late is excluded, and rejoins.
     @Test("All members continue after an outage of the whole network")
     func allGoOnWhenANetworkThatWasGoneIsBack() async throws {
-        let rig = Rig()
+        let rig = try Rig()
         let nodes = try await rig.found(rejoin: .automatically)
         let ledgers = try await hostLedger(on: nodes)
         #expect(try await ledgers[0].deposit(5, to: "x") == 5)
         let view = nodes[0].membership.view
-        for host in 1...3 { try rig.run("cut_off \(host)") }
+        for host in 1...3 { try rig.hosts.begin(.cutOff(host)) }
         // Until the devices have given each other up.
         for node in nodes {
             for other in view.members where other.incarnation != node.membership.me.incarnation {
@@ -89,7 +89,7 @@ struct VerbsClusterTests {
                 }
             }
         }
-        for host in 1...3 { try rig.run("heal \(host)") }
+        for host in 1...3 { try rig.hosts.end(.cutOff(host)) }
         for node in nodes { _ = try await node.view { $0.number > view.number && $0.members.count == 3 } }
         for ledger in ledgers {
             while (try? await ledger.balance(of: "x")) != 5 { try await Task.sleep(for: .milliseconds(10)) }
@@ -98,12 +98,39 @@ struct VerbsClusterTests {
         await leave(nodes)
     }
 
+    @Test(
+        "Members that have fallen back to TCP return to RDMA when it works again, and no member is excluded or call lost for that"
+    )
+    func returnToRDMA() async throws {
+        let rig = try Rig()
+        try rig.hosts.begin(.cutOff(3))
+        let nodes = try await rig.found(fabric: .auto(.plaintext))
+        let ledgers = try await hostLedger(on: nodes)
+        func links() async throws -> [NodeStatus.Link?] { try await nodes[2].status.members.map(\.link) }
+        #expect(try await links() == [.tcp, .tcp, nil])
+        // The first attempt fails meanwhile, and changes nothing.
+        let view = nodes[0].membership.view
+        try await Task.sleep(for: .seconds(4))
+        #expect(nodes[0].membership.view.number == view.number)
+        try rig.hosts.end(.cutOff(3))
+        var balance = 0
+        var updatesOverRDMA = 0
+        while updatesOverRDMA < 50 {
+            balance += 1
+            #expect(try await ledgers[balance % 3].deposit(1, to: "x") == balance)
+            if try await links() == [.verbs, .verbs, nil] { updatesOverRDMA += 1 }
+            try await Task.sleep(for: .milliseconds(10))
+        }
+        #expect(nodes[0].membership.view.members.map(\.incarnation) == view.members.map(\.incarnation))
+        await leave(nodes)
+    }
+
     @Test("A cluster whose network begins to drop full packets goes on with smaller packets")
     func mtuShrinks() async throws {
-        let rig = Rig()
+        let rig = try Rig()
         let nodes = try await rig.found(rejoin: .automatically)
         let ledgers = try await hostLedger(on: nodes)
-        for host in 1...3 { try rig.run("limit_packets_to \(host) 1500") }
+        for host in 1...3 { try rig.hosts.begin(.smallMTU(host, bytes: 1500)) }
         let bytes = [UInt8](repeating: 7, count: 50_000)
         for ledger in ledgers {
             // Calls fail while their node reconnects or rejoins.
@@ -111,14 +138,14 @@ struct VerbsClusterTests {
         }
         let membership = nodes[2].membership
         #expect(Set(membership.view.members.compactMap { membership.rdmaPacketSize(to: $0)?.bytes }) == [1024])
-        for host in 1...3 { try rig.run("lift_limit \(host)") }
+        for host in 1...3 { try rig.hosts.end(.smallMTU(host, bytes: 1500)) }
         await leave(nodes)
     }
 
     @Test("Joining without an RDMA route fails with the reason")
     func whereNothingLeadsToAPeerJoiningFailsWithTheReason() async throws {
-        let rig = Rig()
-        try rig.run("cut_off 2")
+        let rig = try Rig()
+        try rig.hosts.begin(.cutOff(2))
         let joining = ["a", "b", "c"].enumerated().map { place, name in
             Task { try await rig.join(name, on: place + 1) }
         }
@@ -126,42 +153,65 @@ struct VerbsClusterTests {
         #expect(error?.message.contains("over RDMA") == true, "\(error?.message ?? "")")
         for task in joining { task.cancel() }
         for task in joining { if let node = try? await task.value { await node.leave() } }
-        try rig.run("heal 2")
+        try rig.hosts.end(.cutOff(2))
     }
 
     @Test("The error for a missing RDMA device lists the available ports")
     func aDeviceThatIsNotThereIsSaid() async throws {
-        let configuration = Rig().configuration("a", on: 1, fabric: .verbs(device: "nobody", .plaintext))
+        let rig = try Rig()
+        let configuration = rig.configuration("a", on: 1, fabric: .verbs(device: "nobody", .plaintext))
         let error = await #expect(throws: LockstepError.self) { _ = try await Node.join(configuration) }
-        #expect(error?.code == .invalidConfiguration && error?.message.contains("rdma1:1") == true)
+        #expect(error?.code == .invalidConfiguration && error?.message.contains("\(rig.hosts.device(of: 1)):1") == true)
     }
 
-    /// The counts do not depend on the guest's speed.
+    @Test("An empty node with the usual region locks less than 16 MiB")
+    func lockedMemory() async throws {
+        let rig = try Rig()
+        let before = try rig.hosts.lockedBytes
+        let nodes = try await rig.found()
+        #expect(nodes[0].configuration.regionBytes == 1 << 30)
+        #expect(try rig.hosts.lockedBytes - before < 16 << 20, "all three nodes together stay below the limit of one")
+        await leave(nodes)
+    }
+
+    @Test("A node that may open only one of its host's devices takes that device", .enabled(if: !RDMAHosts.areEmulated))
+    func container() throws {
+        let rig = try Rig()
+        for host in 1...2 { rig.hosts.forbid(host) }
+        #expect(try rig.configuration("a", on: 1).chooseRDMAPort()?.port.device == rig.hosts.device(of: 3))
+    }
+
+    /// The words with which pollers announce their sleep are left out, because their number depends on the free cores.
     @Test("An awaited update takes fewer than three RDMA writes per peer")
     func anAwaitedUpdateTakesFewWrites() async throws {
         // So that there are few heartbeats meanwhile.
-        let nodes = try await Rig(failureTimeout: .seconds(60)).found()
+        let rig = try Rig(failureTimeout: .seconds(60))
+        let nodes = try await rig.found()
         let ledgers = try await hostLedger(on: nodes)
         for _ in 0..<50 { _ = try await ledgers[0].deposit(1, to: "x") }
-        let before = nodes.map { $0.membership.rdmaCounts?.requests ?? 0 }
+        func writes() throws -> [Int] {
+            try nodes.map { node in
+                let counts = try #require(node.membership.rdmaCounts)
+                return counts.requests - counts.promises
+            }
+        }
+        let before = try writes()
         let count = 200
         for _ in 0..<count { _ = try await ledgers[0].deposit(1, to: "x") }
-        let perUpdateAndPeer = zip(nodes, before).map { node, before in
-            Double((node.membership.rdmaCounts?.requests ?? 0) - before) / Double(count * 2)
-        }
-        // Two writes by the caller and one by each other member; a member that sleeps announces it, which takes more.
-        print("writes for each update and peer: \(perUpdateAndPeer)")
+        let perUpdateAndPeer = zip(try writes(), before).map { Double($0 - $1) / Double(count * 2) }
+        // Two writes by the caller and one by each other member.
         #expect(perUpdateAndPeer[0] < 3 && perUpdateAndPeer[1] < 2 && perUpdateAndPeer[2] < 2)
         await leave(nodes)
     }
 }
 
-@Suite("Killed processes in an RDMA cluster", .enabled(if: Rig.isHere), .onOwnThreads, .timeLimit(.minutes(2)))
+@Suite(
+    "Killed processes in an RDMA cluster", .enabled(if: RDMAHosts.areEmulated), .onOwnThreads, .timeLimit(.minutes(2)))
 struct VerbsProcessTests {
     @Test("An RDMA cluster continues after a member's process is killed")
     func clusterContinuesAfterAKill() async throws {
         async let end: Void = expectToBeKilled()
-        let rig = Rig("killed-\(getpid())")
+        let rig = try Rig("killed-\(getpid())")
         async let a = rig.join("a", on: 1)
         async let b = rig.join("b", on: 2)
         let nodes = try await [a, b]

@@ -8,12 +8,14 @@ import Testing
 @testable import LockstepFixtures
 
 /// One cluster that meets each fault in turn on the RDMA devices of the test rig. It is short enough for CI.
-@Suite("Successive faults in one RDMA cluster", .enabled(if: Rig.isHere), .onOwnThreads, .timeLimit(.minutes(2)))
+@Suite(
+    "Successive faults in one RDMA cluster", .enabled(if: RDMAHosts.areEmulated), .onOwnThreads, .timeLimit(.minutes(2))
+)
 struct VerbsOneClusterTests {
     @Test("An RDMA cluster survives a kill, a join and a temporary partition")
     func aMemberIsKilledAnotherJoinsAndAThirdIsCutOffAndHealed() async throws {
         async let end: Void = expectToBeKilled()
-        let rig = Rig("one-\(getpid())")
+        let rig = try Rig("one-\(getpid())")
         var configuration = rig.configuration("b", on: 2)
         configuration.rejoin = .automatically
         let returning = configuration
@@ -59,13 +61,13 @@ struct VerbsOneClusterTests {
         #expect(try await late.status.members.map(\.link) == [.verbs, .verbs, nil])
 
         // A cable is pulled: the isolated member stops, and the others continue.
-        try rig.run("cut_off 2")
+        try rig.hosts.begin(.cutOff(2))
         let left = try await nodes[0].view { nodes[0].names(in: $0) == ["a", "late"] }
         #expect(try await ledgers[0].deposit(1, to: "x") == 22)
         await #expect(throws: LockstepError.self) { _ = try await ledgers[1].deposit(1, to: "y") }
 
         // The cable is plugged in again: the isolated member learns of its exclusion, rejoins and gets the state.
-        try rig.run("heal 2")
+        try rig.hosts.end(.cutOff(2))
         let healed = try await nodes[0].view { $0.number > left.number && $0.members.count == 3 }
         #expect(nodes[0].names(in: healed) == ["a", "late", "b"])
         while (try? await ledgers[1].balance(of: "x")) != 22 { try await Task.sleep(for: .milliseconds(10)) }

@@ -57,7 +57,6 @@ struct FindingTests {
         #expect(facts.contains("mlx5_0:1 is at NUMA node 1, whose distances to all nodes are 21 10."))
         #expect(findings.contains { $0.grade == .warning && $0.fix?.hasSuffix("ip link set eth0 mtu 4200") == true })
         #expect(findings.contains { $0.grade == .bad && $0.fact.contains("uverbs0: No such file") })
-        #expect(findings.contains { $0.grade == .warning && $0.fact.contains("huge pages") })
     }
 
     @Test("The doctor warns about an RDMA port that is down")
@@ -100,7 +99,6 @@ private final class KernelFiles {
             "\(port)/gids/1": "0000:0000:0000:0000:0000:ffff:0a4d:0001",
             "sys/class/infiniband_verbs/uverbs0/ibdev": name, "sys/class/net/\(interface)/mtu": "\(mtu)",
             "sys/devices/system/node/node1/distance": "21 10",
-            "sys/kernel/mm/transparent_hugepage/shmem_enabled": "always within_size advise [never] deny force",
         ]
         for (path, text) in texts { try write(text, to: path) }
         for index in 0...1 {

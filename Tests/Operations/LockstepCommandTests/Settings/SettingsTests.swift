@@ -52,6 +52,7 @@ struct SettingsTests {
         expected.regionBytes = 64 << 20
         expected.ringBytes = 8192
         expected.pollers = .numaNodes([0, 1])
+        expected.spinTime = .seconds(9)
         expected.rdmaGidIndex = 3
         expected.rdmaPartitionKey = 0x8001
         expected.rdmaTrafficClass = 106
@@ -63,7 +64,7 @@ struct SettingsTests {
             "LAG_LIMIT": "80ms", "QUARANTINE_TIME": "7s",
             "CALL_TIMEOUT": "3s", "FAILURE_TIMEOUT": "40ms", "STALL_TIMEOUT": "5s", "DISK_TIMEOUT": "6 s",
             "MEMORY_LIMIT_BYTES": "2GiB", "REGION_BYTES": "64MiB", "RING_BYTES": "8192", "POLLERS": "numa:0,1",
-            "MONITORING_PASSWORD": "sesame", "READS": "ordered",
+            "MONITORING_PASSWORD": "sesame", "READS": "ordered", "SPIN_TIME": "9s",
             "RDMA_GID_INDEX": "3", "RDMA_PARTITION_KEY": "0x8001", "RDMA_TRAFFIC_CLASS": "106",
             "RDMA_SERVICE_LEVEL": "5",
         ])
@@ -138,7 +139,7 @@ struct SettingsTests {
     @Test("The table of settings has every property of a node's configuration, with its true default")
     func tableIsComplete() throws {
         let properties = Set(Mirror(reflecting: plain).children.compactMap(\.label))
-        #expect(properties.subtracting(Setting.all.map(\.key)) == ["testHooks"])
+        #expect(properties.subtracting(Setting.all.map(\.key)) == ["testHooks", "rdmaStandIn", "isAloneOnHost"])
         for setting in Setting.all {
             guard let text = setting.fallback else { continue }
             let name = setting.variable.replacing("LOCKSTEP_", with: "")

@@ -10,7 +10,9 @@ extension Membership {
     var neededMembers: [MemberRecord] { (pending?.view.members ?? []) + (installed?.members ?? []) }
 
     func noteConnected(_ node: UInt64, _ memory: any PeerMemory) {
-        if let record = neededMembers.first(where: { $0.incarnation == node }) { connect(record, memory) }
+        // A candidate that follows the views has a place, and is no member yet.
+        let records = neededMembers + places.values
+        if let record = records.first(where: { $0.incarnation == node }) { connect(record, memory) }
     }
 
     func noteUnreachable(_ node: MeshNode) {

@@ -35,7 +35,7 @@ struct NodeResources: Sendable {
         pollers = Pollers(
             region, homes: homes, log: log, bulk: BulkStore(region, words, poolBytes: poolBytes),
             waitLimits: ViewWaitLimits(callTimeout: configuration.callTimeout), lagLimits: configuration.lagLimits,
-            retained: retained)
+            retained: retained, spinTime: configuration.spinTime)
         catalogueQueue = SendQueue(
             group: CatalogueGroup.group, groupIndex: CatalogueGroup.index, ringSize: CatalogueGroup.ringSize,
             poller: pollers.first, region: region)

@@ -23,6 +23,8 @@ package final class Poller: SerialExecutor {
     package let progress = PollerProgress()
     package let lease: Lease
     let lags: LagBoard
+    /// ``NodeConfiguration/spinTime``, in nanoseconds.
+    let spinTime: Int64?
     /// The things that the node keeps for its next incarnation.
     let retained: RetainedState
     let loopLock = LoopLock()
@@ -64,8 +66,9 @@ package final class Poller: SerialExecutor {
 
     init(
         index: Int = 0, home: PollerHome = PollerHome(), waker: FabricWaker, lease: Lease = Lease(),
-        lags: LagBoard = LagBoard(), retained: RetainedState = RetainedState()
+        lags: LagBoard = LagBoard(), retained: RetainedState = RetainedState(), spinTime: Duration? = nil
     ) {
+        self.spinTime = spinTime?.nanoseconds
         self.retained = retained
         self.lags = lags
         self.index = index

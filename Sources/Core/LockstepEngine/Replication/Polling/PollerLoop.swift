@@ -154,6 +154,7 @@ package final class PollerLoop {
         }
         if turns >= turnsPerExpiryMax {
             expire()
+            spinner.value.setSpinTime(poller.spinTime, hasRDMAPeers: fabric.hasRDMAPeers)
             turns = 0
         }
     }

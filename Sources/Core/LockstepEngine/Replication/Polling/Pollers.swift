@@ -37,7 +37,7 @@ package final class Pollers: Sendable {
     package init(
         _ region: SharedMemoryRegion, homes: [PollerHome], log: NodeLog? = nil, bulk: BulkStore? = nil,
         waitLimits: ViewWaitLimits = ViewWaitLimits(), lagLimits: LagLimits = LagLimits(),
-        retained: RetainedState = RetainedState()
+        retained: RetainedState = RetainedState(), spinTime: Duration? = nil
     ) {
         self.retained = retained
         holds = HoldLease(retained)
@@ -50,7 +50,7 @@ package final class Pollers: Sendable {
         all = homes.enumerated().map { index, home in
             Poller(
                 index: index, home: home, waker: region.waker(of: .poller(index)), lease: lease, lags: lags,
-                retained: retained)
+                retained: retained, spinTime: spinTime)
         }
         tasks = all.map { PollerTasks($0) }
         log?.clock.withLock { $0 = clock }

@@ -1,0 +1,32 @@
+import LockstepCoreTesting
+import Testing
+
+@testable import LockstepFabric
+
+@Suite("The extents of a region")
+struct ExtentTests {
+    @Test(
+        "Allocations do not overlap, those in one extent are for one NUMA node, and little memory is skipped",
+        arguments: 1...5 as ClosedRange<UInt64>)
+    func extents(seed: UInt64) {
+        var random = SeededRandom(seed: seed)
+        let size = 200 * Extent.size + 4096
+        var arena = Arena(size: size, start: 8192)
+        var homes: [Int: Int?] = [0: nil]
+        var taken = RangeSet(0..<8192)
+        while case let numaNode = [nil, 0, 1][Int.random(in: 0..<3, using: &random)],
+            case let count = [128, 1 << 17, 2 << 20][Int.random(in: 0..<3, using: &random)],
+            let (bytes, newExtents) = arena.allocate(count, on: numaNode)
+        {
+            #expect(bytes.count == count && bytes.upperBound <= size && taken.isDisjoint(RangeSet(bytes)))
+            taken.insert(contentsOf: bytes)
+            for offset in stride(from: newExtents.lowerBound, to: newExtents.upperBound, by: Extent.size) {
+                #expect(homes.updateValue(numaNode, forKey: Extent.index(at: offset)) == nil)
+            }
+            for extent in Extent.index(at: bytes.lowerBound)...Extent.index(at: bytes.upperBound - 1) {
+                #expect(homes[extent] == .some(numaNode))
+            }
+        }
+        #expect(arena.usedBytes > size * 9 / 10)
+    }
+}
