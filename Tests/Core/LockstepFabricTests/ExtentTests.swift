@@ -15,7 +15,7 @@ struct ExtentTests {
         var homes: [Int: Int?] = [0: nil]
         var taken = RangeSet(0..<8192)
         while case let numaNode = [nil, 0, 1][Int.random(in: 0..<3, using: &random)],
-            case let count = [128, 1 << 17, 2 << 20][Int.random(in: 0..<3, using: &random)],
+            case let count = [128, 1 << 17, 2 * Extent.size][Int.random(in: 0..<3, using: &random)],
             let (bytes, newExtents) = arena.allocate(count, on: numaNode)
         {
             #expect(bytes.count == count && bytes.upperBound <= size && taken.isDisjoint(RangeSet(bytes)))

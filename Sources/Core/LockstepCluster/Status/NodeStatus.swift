@@ -89,7 +89,7 @@ public struct NodeStatus: Sendable, Hashable, Codable {
     }
 
     /// The transport between two nodes.
-    public enum Link: String, Sendable, Hashable, Codable {
+    public enum Link: String, Sendable, Hashable, Codable, CaseIterable {
         /// The nodes are on one host, and each reads the other's memory.
         case sharedMemory = "shared memory"
         /// ``FabricChoice`` asks for it, or they are on different hosts and no RDMA leads from one to the other.

@@ -6,7 +6,7 @@ import Logging
 ///
 /// For its own host each node listens at an address that its cluster and its incarnation give; only processes of its
 /// own user that know the cluster's key may connect. For others a node listens at its port, and memory is exchanged by
-/// connections of the fabric (``MeshBranch``), or by an RDMA device. One thread sleeps until a message arrives; no peer
+/// connections of the fabric (``MeshBranch``), or by an RDMA device, which then carries the messages too. One thread sleeps until a message arrives; no peer
 /// can hold it up.
 package final class Mesh: Sendable {
     package typealias Handler = @Sendable (MeshEvent) -> Void
@@ -49,6 +49,11 @@ package final class Mesh: Sendable {
     package func send(_ kind: UInt16, _ bytes: [UInt8], with descriptor: Descriptor? = nil, to node: UInt64) {
         precondition(bytes.count <= ControlLimit.payloadBytesMax, "a message of the mesh has at most 64 KiB")
         orders.give(.send(.post(kind: kind, bytes), descriptor, to: node))
+    }
+
+    /// Sends a short message that must arrive although RDMA has failed. It may overtake other messages.
+    package func sendBesideFabric(_ kind: UInt16, _ bytes: [UInt8], to node: UInt64) {
+        orders.give(.sendBesideFabric(.post(kind: kind, bytes), to: node))
     }
 
     /// Sends up to 64 KiB of a large transfer, at a pace that does not delay heartbeats. Other messages may overtake it.

@@ -17,6 +17,8 @@ final class MeshConnection: SocketLink {
     /// The progress of the agreement on RDMA, and the memory that becomes ``memory`` if the agreement succeeds.
     var rdma = RDMAStep.notBegun
     var offered: VerbsMemory?
+    /// Carries the posts from this node's ``MeshMessage/whole`` on, if the nodes use RDMA.
+    var messages: VerbsMessages?
     /// The next attempt to replace TCP by RDMA; nil unless this node has called, and RDMA has failed.
     var rdmaRetry: RDMARetry?
     /// The reason for the choice of fabric.
@@ -39,10 +41,10 @@ final class MeshConnection: SocketLink {
     /// The node at the other end; known from the start if it was called.
     var id: UInt64? { (node ?? called)?.id }
 
-    /// True if the called node's probe has arrived, so that only the caller's ``MeshMessage/whole`` is missing.
+    /// True if both probes have arrived, so that only the other node's ``MeshMessage/whole`` is missing.
     var awaitsSwitchToRDMA: Bool { if case .awaitingWhole = rdma { true } else { false } }
 
-    /// True if the node's memory was connected, and is out of reach now. A caller that switches to RDMA may close TCP before its word arrives.
+    /// True if the node's memory was connected, and is out of reach now. A node that switches to RDMA may close TCP before its word arrives.
     var isBroken: Bool { isWhole && memory?.isOpen == false && !awaitsSwitchToRDMA }
 
     var expiry: Int64 { isWhole && !awaitsSwitchToRDMA ? .max : silentUntil }

@@ -165,17 +165,61 @@ extension MeshLoop {
     func noteProbeArrived(of node: MeshNode, over link: MeshConnection) throws(ControlError) {
         guard case .awaitingProbe = link.rdma else { throw .outOfTurn }
         guard link.called != nil else { return beginProbe(on: link) }
+        sendByRDMA(on: link)
+    }
+
+    /// Tells the other node that this node's further posts travel by RDMA. That node reads them after those that came over TCP.
+    private func sendByRDMA(on link: MeshConnection) {
+        guard let memory = link.offered else { preconditionFailure("a probe has its memory") }
+        advance(link, to: .awaitingWhole)
+        link.messages = VerbsMessages(memory)
         send(.whole, on: link)
-        switchToRDMA(to: node, on: link)
     }
 
     /// Makes the probed memory that of the node. If that replaces TCP, the membership takes it for a channel that broke and opened again.
     func switchToRDMA(to node: MeshNode, on link: MeshConnection) {
+        if link.called == nil { sendByRDMA(on: link) }
+        guard let messages = link.messages, link.connection.socket != nil,
+            sockets.watchDevice(messages.descriptor, of: link)
+        else {
+            return close(link)
+        }
         advance(link, to: .ended)
         link.memory = link.offered.take()
         link.rdmaRetry = nil
         announce(node, link)
+        serveDevice(of: link)
     }
+
+    // MARK: - Posts
+
+    /// Sends a post, by RDMA if that connects the nodes. A node that leaves too much unread loses its connection.
+    func post(_ message: MeshMessage, with descriptor: Descriptor? = nil, on link: MeshConnection) {
+        guard let messages = link.messages else { return send(message, with: descriptor, on: link) }
+        messages.send(message.encoded())
+        if messages.waitingBytes > MeshMessage.waitingBytesMax { close(link) }
+    }
+
+    func serveDevice(of link: MeshConnection) {
+        guard case .ended = link.rdma, let messages = link.messages else { return }
+        let arrived: [[UInt8]]
+        do {
+            arrived = try messages.receive()
+        } catch {
+            return reject(link, .malformed, error.description)
+        }
+        do throws(ControlError) {
+            for bytes in arrived where link.connection.socket != nil {
+                let message = try MeshMessage(decoding: bytes)
+                guard message.isPost else { throw .outOfTurn }
+                try receive(message, nil, from: link)
+            }
+        } catch {
+            object(to: error, of: link)
+        }
+    }
+
+    // MARK: - Failures
 
     /// Begins again with new queue pairs, because a connected queue pair cannot change the size of its packets.
     func offerSmallerPackets(to node: MeshNode, on link: MeshConnection) {

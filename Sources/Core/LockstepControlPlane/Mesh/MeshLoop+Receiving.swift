@@ -33,11 +33,13 @@ extension MeshLoop {
             plan.handler(.message(from: node.id, kind: kind, bytes, descriptor))
         case (.paced(let kind, let bytes), let node?) where link.isWhole:
             plan.handler(.message(from: node.id, kind: kind, bytes, nil))
-            send(.arrived, on: link)
+            post(.arrived, on: link)
         case (.arrived, _?):
             guard link.pacer.confirm(at: lockstep_monotonic_ns()) else { throw .outOfTurn }
             sendPaced(on: link)
         case (.goodbye, _?):
+            // The node's last posts have travelled beside this message.
+            serveDevice(of: link)
             link.ending = .left
             close(link)
         default:

@@ -11,6 +11,7 @@ final class MeshLoop: SocketLoop {
         case closeIfBroken(UInt64)
         case redial(UInt64)
         case send(MeshMessage, Descriptor?, to: UInt64)
+        case sendBesideFabric(MeshMessage, to: UInt64)
         case sendPaced(kind: UInt16, [UInt8], to: UInt64)
         case disconnect(UInt64)
         case count(PendingReply)
@@ -55,7 +56,9 @@ final class MeshLoop: SocketLoop {
         case .send(let message, let descriptor, let id):
             // Before both sides know each other's memory, messages are not expected.
             guard let link = connections.first(where: { $0.node?.id == id && $0.isWhole }) else { return }
-            send(message, with: descriptor, on: link)
+            post(message, with: descriptor, on: link)
+        case .sendBesideFabric(let message, let id):
+            if let link = connections.first(where: { $0.node?.id == id && $0.isWhole }) { send(message, on: link) }
         case .sendPaced(let kind, let bytes, let id):
             guard let link = connections.first(where: { $0.node?.id == id && $0.isWhole }) else { return }
             guard link.connection.socket?.isOnOneHost == false else { return send(.post(kind: kind, bytes), on: link) }
@@ -64,7 +67,7 @@ final class MeshLoop: SocketLoop {
         case .disconnect(let id):
             recalls.removeAll { $0.node.id == id }
             for link in connections where link.id == id {
-                if link.node != nil { _ = link.connection.send(.goodbye) }
+                sayGoodbye(on: link)
                 drop(link)
             }
         case .continueRDMA(let result, let number):
@@ -72,7 +75,7 @@ final class MeshLoop: SocketLoop {
         case .count(let reply):
             reply.succeed(resources)
         case .close:
-            for link in connections where link.node != nil { _ = link.connection.send(.goodbye) }
+            for link in connections { sayGoodbye(on: link) }
             // The handles of a program may keep a peer's memory for long, and must not keep its connections.
             for link in connections { (link.memory as? any StreamMemory)?.close() }
             // An unanswered call would go on for seconds, and begin a needless TLS handshake when the network returns.
@@ -85,7 +88,12 @@ final class MeshLoop: SocketLoop {
 
     /// Sends the messages for which the pacer of a connection has room.
     func sendPaced(on link: MeshConnection) {
-        while let message = link.pacer.next(at: lockstep_monotonic_ns()) { send(message, on: link) }
+        while let message = link.pacer.next(at: lockstep_monotonic_ns()) { post(message, on: link) }
+    }
+
+    private func sayGoodbye(on link: MeshConnection) {
+        link.messages?.drain()
+        if link.node != nil { _ = link.connection.send(.goodbye) }
     }
 
     private var resources: [ResourceUse] {
@@ -94,7 +102,9 @@ final class MeshLoop: SocketLoop {
         return links.map { ResourceUse(.linkUnsent, $0.waitingBytes, of: $0.waitingBytesMax) } + [
             ResourceUse(.nodeConnections, connections.count { $0.branch == nil }, of: ControlLimit.connectionsMax),
             ResourceUse(
-                .nodeUnsent, connections.map(\.connection.waitingBytes).max() ?? 0, of: MeshMessage.waitingBytesMax),
+                .nodeUnsent,
+                connections.map { max($0.connection.waitingBytes, $0.messages?.waitingBytes ?? 0) }.max() ?? 0,
+                of: MeshMessage.waitingBytesMax),
             ResourceUse(.nodeUnread, unread.max() ?? 0, of: ControlLimit.unreadBytesMax),
         ]
     }
@@ -102,7 +112,9 @@ final class MeshLoop: SocketLoop {
     var deadline: Int64? {
         let isProbing = connections.contains { $0.rdma.isProbing }
         guard !isProbing else { return lockstep_monotonic_ns() + ControlLimit.probeNanoseconds }
-        return (recalls.map(\.due) + [nextRDMARetry].compactMap(\.self)).min()
+        return
+            (recalls.map(\.due) + [nextRDMARetry].compactMap(\.self) + connections.compactMap { $0.messages?.deadline })
+            .min()
     }
 
     func finishTurn() {
@@ -112,6 +124,7 @@ final class MeshLoop: SocketLoop {
         let due = recalls.filter { $0.due <= now }
         recalls.removeAll { $0.due <= now }
         for recall in due { call(recall.node) }
+        for link in connections { link.messages?.flush() }
     }
 }
 
@@ -176,6 +189,7 @@ extension MeshLoop {
         link.connection.close()
         link.rdma = .ended
         link.offered = nil
+        link.messages = nil
         link.memory?.close()
         // Data from a node that said goodbye may still arrive. Otherwise both sides must see the same end.
         if link.ending != .left { (link.memory as? VerbsMemory)?.fence() }

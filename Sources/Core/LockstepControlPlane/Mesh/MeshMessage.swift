@@ -12,7 +12,7 @@ enum MeshMessage: Equatable, Codable {
     /// The calling node, on a connection for a channel of the fabric; and the answer.
     case branch(of: UInt64)
     case attached
-    /// The caller has all connections, or knows that the RDMA probes of both nodes have arrived.
+    /// The caller has all connections, or the sender's further posts travel by RDMA.
     case whole
     /// The addresses of the sender's queue pairs for RDMA.
     case rdma([UInt8])
@@ -31,6 +31,14 @@ extension MeshMessage: ControlMessage {
     static let waitingBytesMax = ControlLimit.waitingBytesMax
 
     var handshakeStep: HandshakeMessage? { if case .handshake(let step) = self { step } else { nil } }
+    /// True for the messages that RDMA may carry.
+    var isPost: Bool {
+        switch self {
+        case .post, .paced, .arrived: true
+        default: false
+        }
+    }
+
     var isRejection: Bool { if case .reject = self { true } else { false } }
 
     var isValid: Bool {

@@ -12,7 +12,7 @@ enum RDMAStep {
     case probing(VerbsProbe)
     /// The other node tests the path to this node.
     case awaitingProbe
-    /// Both probes have arrived, and the called node waits for the caller to say so.
+    /// Both probes have arrived, and this node waits for the other node's last message over TCP.
     case awaitingWhole
     /// The nodes use RDMA, or their connection has ended.
     case ended

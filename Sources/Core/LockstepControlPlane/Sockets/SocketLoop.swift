@@ -26,6 +26,8 @@ package protocol SocketLoop: AnyObject {
     func receive(_ message: Message, _ descriptor: Descriptor?, from link: Link) throws(ControlError)
     /// Sends held-back messages on a connection that may have room again.
     func resumeSending(on link: Link)
+    /// Reads what a device has brought for a connection: see ``SocketSet/watchDevice(_:of:)``.
+    func serveDevice(of link: Link)
     /// Ends a connection whose peer has broken a rule.
     func object(to error: ControlError, of link: Link)
     /// Removes a connection from ``sockets`` and closes it. A second call does nothing.
@@ -41,6 +43,7 @@ extension SocketLoop {
     package func accept(_ incoming: IncomingSocket) {}
     package func introduce(on link: Link) {}
     package func resumeSending(on link: Link) {}
+    package func serveDevice(of link: Link) {}
     package func object(to error: ControlError, of link: Link) { reject(link, for: error) }
     func finishTurn() {}
 
@@ -65,7 +68,13 @@ extension SocketLoop {
     func turn(serving ready: ArraySlice<UInt64>) -> Bool {
         if ready.first == 0 { sockets.orders.wake.clear() }
         // Connections come before listeners: a node that returns must not find its former connection.
-        for number in ready { if let link = sockets[number] { serve(link) } }
+        for number in ready {
+            if let link = sockets[number] {
+                serve(link)
+            } else if let link = sockets[device: number] {
+                serveDevice(of: link)
+            }
+        }
         for index in sockets.listeners.indices where ready.contains(UInt64(index + 1)) {
             for incoming in sockets.listeners[index].acceptAll() { accept(incoming) }
         }
@@ -219,10 +228,22 @@ package final class SocketSet<Message: ControlMessage, Link: SocketLink<Message>
 
     package subscript(number: UInt64) -> Link? { linksByNumber[number] }
 
+    /// The bit that tells the number of a connection's device from that of its socket.
+    private static var deviceBit: UInt64 { 1 << 62 }
+
+    fileprivate subscript(device number: UInt64) -> Link? { linksByNumber[number ^ Self.deviceBit] }
+
+    /// Lets the loop call ``SocketLoop/serveDevice(of:)`` while a further descriptor of a connection is readable. Returns false if that fails.
+    func watchDevice(_ descriptor: Int32, of link: Link) -> Bool {
+        ready?.watch(.init(pollfd(reading: descriptor)), as: link.connection.number | Self.deviceBit) == true
+    }
+
     /// Stops watching a connection, which must happen before it is closed. Returns false if it was removed before.
     package func remove(_ link: Link) -> Bool {
         guard linksByNumber.removeValue(forKey: link.connection.number) != nil else { return false }
-        _ = ready?.watch(nil, as: link.connection.number)
+        for number in [link.connection.number, link.connection.number | Self.deviceBit] {
+            _ = ready?.watch(nil, as: number)
+        }
         links.removeAll { $0 === link }
         return true
     }

@@ -1,7 +1,7 @@
 /// The unit in which a region is placed on NUMA nodes, and in which a device pins it.
-enum Extent {
-    /// The size of an extent: that of a usual ring.
-    static let size = 1 << 20
+package enum Extent {
+    /// The size of an extent: enough for the part of a region that belongs to no group.
+    package static let size = 3 << 20
 
     static func index(at offset: Int) -> Int { offset / size }
 

@@ -11,22 +11,23 @@ struct VerbsConnection: Sendable {
         let inlineBytes: Int
     }
 
-    /// The waking writes that arrive while this node does not poll. The peer's device holds further writes back until it polls again.
-    static let receives = 8
-
     let sender: End
     let receiver: End
     /// Copies of the data of the sender's requests, one slot for each.
     let slots: RegionCopy
     let slotsKey: UInt32
     private let slotsRegistration: VerbsHandle
+    private let receives: Int
     private let down = Fence()
 
-    /// - Parameter extents: The memory that the peer may write.
+    /// - Parameters:
+    ///   - receives: The waking writes that arrive while this node does not poll. The peer's device holds further writes back.
+    ///   - extents: The memory that the peer may write.
     init(
-        _ channel: FabricChannel, on port: VerbsPort, limits: lockstep_verbs_port,
+        receives: Int, announcedAt completionChannel: VerbsHandle, on port: VerbsPort, limits: lockstep_verbs_port,
         receivingIn extents: PinnedExtents
     ) throws(FabricError) {
+        self.receives = receives
         let settings = port.settings
         guard settings.queueDepth <= limits.queue_depth_max, settings.queueDepth <= limits.completions_max else {
             throw FabricError(
@@ -47,11 +48,11 @@ struct VerbsConnection: Sendable {
         )
 
         let received = try VerbsHandle.completions(
-            Self.receives, on: port.device, announcedAt: port.completionChannel(of: channel)
+            receives, on: port.device, announcedAt: completionChannel
         )
         request = lockstep_verbs_queue_pair()
         request.sends = 1
-        request.receives = UInt32(Self.receives)
+        request.receives = UInt32(receives)
         let receiving = try VerbsHandle.queuePair(
             &request, in: extents.domain, completions: received, retaining: extents)
         receiver = End(queuePair: receiving, completions: received, number: request.number, inlineBytes: 0)
@@ -65,14 +66,14 @@ struct VerbsConnection: Sendable {
         slotsKey = registered.keys.local
     }
 
-    /// Connects both queue pairs with the peer's.
+    /// Connects both queue pairs with those of the peer's connection at an index.
     func connect(
-        _ channel: FabricChannel, from choice: RDMAChoice, to peer: VerbsEndpoint, by path: lockstep_verbs_path,
+        at index: Int, from choice: RDMAChoice, to peer: VerbsEndpoint, by path: lockstep_verbs_path,
         firstPacket: UInt32
     ) throws(FabricError) {
-        try Self.connect(sender, from: choice, by: path, peer.receivers[channel.number], firstPacket)
-        try Self.connect(receiver, from: choice, by: path, peer.senders[channel.number], peer.firstPacket)
-        let result = lockstep_verbs_receive(receiver.queuePair.pointer, UInt32(Self.receives))
+        try Self.connect(sender, from: choice, by: path, peer.receivers[index], firstPacket)
+        try Self.connect(receiver, from: choice, by: path, peer.senders[index], peer.firstPacket)
+        let result = lockstep_verbs_receive(receiver.queuePair.pointer, UInt32(receives))
         guard result == 0 else {
             throw .system("The RDMA device refuses receive requests", -result, mend: "Use another port.")
         }
@@ -91,6 +92,25 @@ struct VerbsConnection: Sendable {
                 mend: pathMend
             )
         }
+    }
+
+    /// Lets the completion channel announce the next waking write. Returns false if the device refuses that.
+    func arm() -> Bool { lockstep_verbs_arm(receiver.completions.pointer) == 0 }
+
+    /// Takes the waking writes that have come, and makes room for more. Returns true if there were any.
+    func takeWakes() -> Bool {
+        let total = withUnsafeTemporaryAllocation(of: lockstep_verbs_completion.self, capacity: 16) { completed in
+            var total: Int32 = 0
+            var count: Int32
+            repeat {
+                count = lockstep_verbs_poll(receiver.completions.pointer, completed.baseAddress, Int32(completed.count))
+                total += max(count, 0)
+            } while count == completed.count
+            return total
+        }
+        // A fenced queue pair would complete each new request at once.
+        if total > 0, isUp { _ = lockstep_verbs_receive(receiver.queuePair.pointer, UInt32(total)) }
+        return total > 0
     }
 
     /// Writes zeros, whose completion shows that the path works.

@@ -28,7 +28,7 @@ package struct VerbsEndpoint: Sendable, Equatable {
     var firstExtentKey: UInt32
     /// The number of the first packet on each connection.
     var firstPacket: UInt32
-    /// The queue pairs of each channel, by its number.
+    /// The queue pairs of each channel, by its number, and last those of the messages.
     var senders: [UInt32]
     var receivers: [UInt32]
 
@@ -45,7 +45,7 @@ package struct VerbsEndpoint: Sendable, Equatable {
     package init(_ bytes: [UInt8]) throws(FabricError) {
         let channels = (bytes.count - 16 - Self.headWords * 8) / 16
         let count = Self.headWords + 2 * channels
-        guard bytes.count == count * 8 + 16, (2...PollerPartition.count + 1).contains(channels) else {
+        guard bytes.count == count * 8 + 16, (2...PollerPartition.count + 2).contains(channels) else {
             throw FabricError(
                 "A peer sent \(bytes.count) bytes for its RDMA address. Run one release on all nodes.")
         }

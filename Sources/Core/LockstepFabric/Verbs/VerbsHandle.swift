@@ -1,4 +1,5 @@
 import CLockstep
+import Glibc
 
 /// An object of the RDMA library, freed with its last reference. It retains the objects that it was made from, so all
 /// are freed in the right order even if setup fails half-way.
@@ -79,6 +80,13 @@ extension VerbsHandle {
             by: { lockstep_verbs_channel(device.pointer, &$0, &descriptor) }
         )
         return (handle, descriptor)
+    }
+
+    /// Takes all announcements of a completion channel. Returns false if its device was removed, whose descriptor stays readable for ever.
+    func takeAnnouncements() -> Bool {
+        var result: Int32
+        repeat { result = lockstep_verbs_take_announcement(pointer) } while result == 0 || result == -EINTR
+        return result == -EAGAIN
     }
 
     /// A queue of completions, which is announced at the channel if there is one.

@@ -5,6 +5,9 @@ import CLockstep
 /// The peer asks for each further extent of its region before it writes there. This link's thread then pins the extent, and answers with its
 /// key. So only the extents in use are locked, and each lies on the NUMA node of the thread that polls it.
 final class VerbsLink: RemoteLink {
+    /// A thread that polls gets one waking write at a time.
+    static let receives = 8
+
     private let memory: VerbsMemory
     private let connection: VerbsConnection
     private let own: Region
@@ -18,9 +21,6 @@ final class VerbsLink: RemoteLink {
     private var lastRequest: UInt64 = 0
     /// The offsets of the peer's words on this node, and of this node's words on the peer.
     private let words: VerbsWords
-    private var completed = [lockstep_verbs_completion](
-        repeating: lockstep_verbs_completion(), count: VerbsConnection.receives
-    )
 
     init(_ channel: FabricChannel, to memory: VerbsMemory, at target: VerbsTarget) {
         self.memory = memory
@@ -109,7 +109,7 @@ final class VerbsLink: RemoteLink {
             sender.post()
         }
         // A device that refuses requests receives nothing either.
-        guard lockstep_verbs_arm(connection.receiver.completions.pointer) == 0 else { return true }
+        guard connection.arm() else { return true }
         // Messages from before the queue was armed are not announced.
         guard !takeWakes() else { return false }
         poll()
@@ -134,11 +134,8 @@ final class VerbsLink: RemoteLink {
 
     /// Takes the wake-ups that have come, and makes room for more. True if there were any.
     private func takeWakes() -> Bool {
-        let count = lockstep_verbs_poll(connection.receiver.completions.pointer, &completed, Int32(completed.count))
-        guard count > 0 else { return false }
+        guard connection.takeWakes() else { return false }
         promise.noteWake()
-        // After the queue pair was fenced this has no effect, and nothing comes any more.
-        _ = lockstep_verbs_receive(connection.receiver.queuePair.pointer, UInt32(count))
         return true
     }
 }

@@ -9,17 +9,23 @@ package final class VerbsMemory: RemoteMemory {
     package let endpoint: VerbsEndpoint
     let port: VerbsPort
     let source: VerbsSource
-    /// The peer region and, behind it, the ``VerbsWords`` of each channel, and room for probes.
+    /// The peer region and, behind it, the ``VerbsWords`` of each connection, room for probes, and the ring of the peer's messages.
     let memory: RegionCopy
     /// The extents of the peer region that the peer has asked for.
     let extents: PinnedExtents
     private let tailRegistration: VerbsHandle
+    /// The connection of each channel, and last that of the ``VerbsMessages``.
     let connections: [VerbsConnection]
+    let messageChannel: (handle: VerbsHandle, descriptor: Int32)
+    /// The copy of the peer's ring from which the device reads this node's messages.
+    let outbox: RegionCopy
+    let outboxKey: UInt32
+    private let outboxRegistration: VerbsHandle
     private let agreement = Mutex<(target: VerbsTarget, packetSize: VerbsPacketSize)?>(nil)
     private let isClosed = Atomic<Bool>(false)
 
     /// The bytes after the peer region.
-    private static let tailSize = VerbsWords.sizeOfAll + VerbsProbe.byteCount
+    private static let tailSize = VerbsWords.sizeOfAll + VerbsProbe.byteCount + VerbsMessages.ringSize
 
     /// Creates the peer region and the queue pairs for a peer. The call blocks while the device makes them.
     ///
@@ -39,9 +45,21 @@ package final class VerbsMemory: RemoteMemory {
             memory.region.bytes(size..<memory.region.size), of: memory, in: extents.domain, isWritable: true)
         tailRegistration = tail.handle
         peerRegion = PeerRegion(base: UnsafeRawPointer(memory.region.base), size: size)
+        outbox = try RegionCopy(pinnable: VerbsMessages.ringSize)
+        let registered = try VerbsHandle.memory(
+            outbox.region.bytes(0..<outbox.region.size), of: outbox, in: port.ownExtents.domain, isWritable: false)
+        outboxRegistration = registered.handle
+        outboxKey = registered.keys.local
+        messageChannel = try VerbsHandle.channel(on: port.device)
+        let ofLinks = FabricChannel.all(pollers: max(pollers, port.own.pollers)).map {
+            (VerbsLink.receives, port.completionChannel(of: $0))
+        }
         var connections: [VerbsConnection] = []
-        for channel in FabricChannel.all(pollers: max(pollers, port.own.pollers)) {
-            connections.append(try VerbsConnection(channel, on: port, limits: source.attributes, receivingIn: extents))
+        for (receives, channel) in ofLinks + [(VerbsMessages.receives, messageChannel.handle)] {
+            connections.append(
+                try VerbsConnection(
+                    receives: receives, announcedAt: channel, on: port, limits: source.attributes, receivingIn: extents)
+            )
         }
         self.connections = connections
         endpoint = VerbsEndpoint(
@@ -98,8 +116,8 @@ package final class VerbsMemory: RemoteMemory {
 
     private func connect(_ own: VerbsEndpoint, to peer: VerbsEndpoint, by route: VerbsRoute) throws(FabricError) {
         let path = route.path(from: own, at: source.choice, to: peer, port.settings)
-        for (channel, connection) in zip(channels(from: port.own), connections) {
-            try connection.connect(channel, from: source.choice, to: peer, by: path, firstPacket: own.firstPacket)
+        for (index, connection) in connections.enumerated() {
+            try connection.connect(at: index, from: source.choice, to: peer, by: path, firstPacket: own.firstPacket)
         }
         let target = VerbsTarget(
             address: peer.peerRegionAddress, key: peer.peerRegionKey, firstExtentKey: peer.firstExtentKey)
@@ -116,6 +134,11 @@ package final class VerbsMemory: RemoteMemory {
 
     /// The offset in the peer's memory at which probes write.
     var probeOffset: Int { port.own.region.size + VerbsWords.sizeOfAll }
+
+    /// The offset of the ring of messages, in this memory and in the peer's.
+    var inboxOffset: Int { probeOffset + VerbsProbe.byteCount }
+
+    var messageConnection: VerbsConnection { connections[connections.count - 1] }
 
     /// The size of packets to a connected peer.
     package var packetSize: VerbsPacketSize { agreed.packetSize }

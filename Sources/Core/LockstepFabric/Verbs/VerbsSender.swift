@@ -69,6 +69,9 @@ final class VerbsSender {
     /// True if writes wait for a later ``post(waking:)``.
     var hasBacklog: Bool { !backlog.isEmpty || dueGrant != nil }
 
+    /// True if no write can fail any more. Only a write that was added with `isLast` is known to have arrived.
+    var isIdle: Bool { isBroken || done == added && !hasBacklog }
+
     private var isFull: Bool { added - done == depth }
 
     /// Adds a write of bytes that may change afterwards. They must fit a slot.
@@ -233,7 +236,7 @@ final class VerbsSender {
     func drain() {
         post()
         let deadline = lockstep_monotonic_ns() + Self.lastWordsMax
-        while done < added || hasBacklog, !isBroken, lockstep_monotonic_ns() < deadline {
+        while !isIdle, lockstep_monotonic_ns() < deadline {
             look()
             post()
         }

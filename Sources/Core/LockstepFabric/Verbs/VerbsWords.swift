@@ -1,7 +1,8 @@
-/// The offsets of the words that one channel's link writes at its peer. They lie behind the copy of its region, in one cache line.
+/// The offsets of the words that one connection writes at its peer. They lie behind the copy of its region, in one cache line.
 struct VerbsWords {
-    /// The size of the words of all channels, in bytes.
-    static let sizeOfAll = FabricChannel.all(pollers: PollerPartition.count).count * 64
+    private static let channelCount = FabricChannel.all(pollers: PollerPartition.count).count
+    /// The size of the words of all channels and of the messages, in bytes.
+    static let sizeOfAll = (channelCount + 1) * 64
 
     /// The word of the ``ParkPromise``.
     let promise: Int
@@ -9,6 +10,11 @@ struct VerbsWords {
     var request: Int { promise + 8 }
     /// The answer to the peer's last request: the request in the upper half, and the extent's key in the lower half.
     var grant: Int { promise + 16 }
+    /// The bytes that ``VerbsMessages`` has written into the peer's ring, and those that it has taken from its own ring.
+    var written: Int { promise + 24 }
+    var taken: Int { promise + 32 }
+
+    init(ofMessagesBehind regionSize: Int) { promise = regionSize + Self.channelCount * 64 }
 
     init(of channel: FabricChannel, behind regionSize: Int) { promise = regionSize + channel.number * 64 }
 }

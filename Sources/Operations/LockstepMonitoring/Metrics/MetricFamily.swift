@@ -49,6 +49,10 @@ extension NodeReport {
         let poller: MetricFamily.Label = ("poller", pollers.indices.map { "\($0)" })
         let member: MetricFamily.Label = ("member", members.map(\.name))
         let resource: MetricFamily.Label = ("resource", resources.map(\.kind.rawValue))
+        let fabrics = NodeStatus.Link.allCases
+        let fabric: MetricFamily.Label = ("fabric", fabrics.map(\.rawValue))
+        let rdmaCounts = rdma.map { [$0.requests, $0.doorbells, $0.completions, $0.wakes] } ?? [0, 0, 0, 0]
+        let rdmaOperation: MetricFamily.Label = ("operation", ["write", "doorbell", "completion", "wake"])
         return [
             single("lockstep_ready", "1 if the node is in a view and its groups are active.", notReady == nil ? 1 : 0),
             single("lockstep_view", "The number of the view.", view.map { Double($0) }),
@@ -81,6 +85,12 @@ extension NodeReport {
             },
             family("lockstep_poller_busy_seconds", "The time that a poller has not answered.", by: poller) {
                 pollers[$0].busySeconds
+            },
+            family("lockstep_links", "The other members that a fabric connects.", by: fabric) { index in
+                Double(links.values.count { $0 == fabrics[index] })
+            },
+            family("lockstep_rdma_operations_total", "The work of the RDMA device.", by: rdmaOperation) {
+                Double(rdmaCounts[$0])
             },
             family("lockstep_member_delay_seconds", "The longest that a member is delaying a group.", by: member) {
                 (lags[member.values[$0]]?.map(\.duration).max() ?? .zero) / .seconds(1)

@@ -85,6 +85,58 @@ struct MeshRDMATests {
         let rig = try Rig()
         try rig.hosts.begin(.smallMTU(host, bytes: mtu))
         defer { #expect(throws: Never.self) { try rig.hosts.end(.smallMTU(host, bytes: mtu)) } }
+        let pair = try await members(in: rig)
+        pair[0].mesh.connect(to: pair[1].mesh.own)
+        for member in pair {
+            let given = try await member.connection()
+            #expect(given.contains(reason))
+        }
+    }
+
+    @Test("Posts travel by RDMA, and only those that are sent beside the fabric arrive during an outage")
+    func posts() async throws {
+        let rig = try Rig(failureTimeout: .seconds(20))
+        let pair = try await members(in: rig)
+        pair[0].mesh.connect(to: pair[1].mesh.own)
+        for member in pair { _ = try await member.connection() }
+        try rig.hosts.begin(.cutOff(2))
+        pair[0].mesh.send(1, [], to: pair[1].mesh.own.id)
+        pair[0].mesh.sendPaced(2, [], to: pair[1].mesh.own.id)
+        pair[0].mesh.sendBesideFabric(3, [], to: pair[1].mesh.own.id)
+        #expect(try await pair[1].kinds(count: 1) == [3])
+        try rig.hosts.end(.cutOff(2))
+        #expect(try await pair[1].kinds(count: 3) == [3, 1, 2])
+    }
+
+    @Test(
+        "Posts keep their order while two nodes return from TCP to RDMA, and the last post arrives before the goodbye")
+    func orderAcrossSwitch() async throws {
+        let rig = try Rig()
+        try rig.hosts.begin(.cutOff(2))
+        let pair = try await members(in: rig)
+        pair[0].mesh.connect(to: pair[1].mesh.own)
+        for member in pair { #expect(try await member.connection().contains("did not reach")) }
+        try rig.hosts.end(.cutOff(2))
+        var sent: UInt16 = 0
+        func send() {
+            sent &+= 1
+            for place in 0...1 { pair[place].mesh.send(sent, [], to: pair[1 - place].mesh.own.id) }
+        }
+        for member in pair {
+            while try await !member.connection().contains("packets of") {
+                send()
+                try await Task.sleep(for: .microseconds(500))
+            }
+        }
+        send()
+        #expect(try await pair[0].kinds(count: Int(sent)) == Array(1...sent))
+        pair[0].mesh.send(sent + 1, [], to: pair[1].mesh.own.id)
+        pair[0].mesh.disconnect(pair[1].mesh.own.id)
+        #expect(try await pair[1].kinds(count: Int(sent) + 1) == Array(1...sent + 1))
+    }
+
+    /// Returns two nodes that prefer RDMA, on the hosts 1 and 2.
+    private func members(in rig: Rig) async throws -> [Member] {
         var pair: [Member] = []
         for name in (1...2).map(rig.hosts.device) {
             let region = SharedMemoryRegion.fresh()
@@ -93,11 +145,7 @@ struct MeshRDMATests {
                 choice, own: region, settings: VerbsSettings(givingUpAfter: rig.failureTimeout), logger: log.logger)
             pair.append(try await Member(name, in: rig.cluster, region, .preferred(device), log))
         }
-        pair[0].mesh.connect(to: pair[1].mesh.own)
-        for member in pair {
-            let given = try await member.connection()
-            #expect(given.contains(reason))
-        }
+        return pair
     }
 
     /// Nodes a and b as if they were on two hosts, with these addresses of their devices.
@@ -148,6 +196,7 @@ struct MeshRDMATests {
 
         private final class Outcome: Sendable {
             let text = Mutex<(isConnected: Bool, String)?>(nil)
+            let kinds = Mutex<[UInt16]>([])
         }
 
         init(
@@ -166,6 +215,7 @@ struct MeshRDMATests {
                 MeshPlan(
                     cluster: cluster, key: .test, own: node, region: try Descriptor(copying: region.descriptor),
                     handler: { event in
+                        if case .message(_, let kind, _, _) = event { outcome.kinds.withLock { $0.append(kind) } }
                         let text: (Bool, String)? =
                             switch event {
                             case .connected(_, is TCPMemory, let reason), .connected(_, is VerbsMemory, let reason):
@@ -184,6 +234,12 @@ struct MeshRDMATests {
 
         /// Returns the reason for the fabric that connects the node.
         func connection() async throws -> String { try await text(connected: true) }
+
+        /// Returns the kinds of the posts that have arrived, as soon as there are so many.
+        func kinds(count: Int) async throws -> [UInt16] {
+            while outcome.kinds.withLock(\.count) < count { try await Task.sleep(for: .milliseconds(1)) }
+            return outcome.kinds.withLock(\.self)
+        }
 
         /// Why nothing does.
         func failure() async throws -> String { try await text(connected: false) }

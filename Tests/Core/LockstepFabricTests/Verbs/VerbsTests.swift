@@ -128,14 +128,15 @@ struct VerbsTests {
         let before = try hosts.lockedBytes
         do {
             let link = try LinkedPair(choices: VerbsHost.choices(of: hosts), regionSize: 1 << 30)
-            #expect(try hosts.lockedBytes - before < 3 * Extent.size)
-            let range = 500 * Extent.size - 1000..<500 * Extent.size + 1000
+            #expect(try hosts.lockedBytes - before < 4 * Extent.size)
+            let connected = try hosts.lockedBytes
+            let range = 300 * Extent.size - 1000..<300 * Extent.size + 1000
             link.own.bytes(range).initializeMemory(as: UInt8.self, repeating: 7)
             link.first.push(range)
             link.send(1)
             #expect(link.arrived.bytes(range).allSatisfy { $0 == 7 })
             // Each end has locked two more extents.
-            #expect(try (6 * Extent.size..<7 * Extent.size).contains(hosts.lockedBytes - before))
+            #expect(try hosts.lockedBytes - connected == 4 * Extent.size)
         }
         while try hosts.lockedBytes > before { usleep(1000) }
     }
@@ -203,6 +204,42 @@ struct VerbsTests {
             link.poll()
         }
         #expect(link.memory.isOpen)
+    }
+
+    @Test("Messages of any length arrive in order in both directions, also after a receiver has paused")
+    func messages() throws {
+        let regions = try (0..<2).map { try SharedMemoryRegion(name: "verbs-messages-\($0)", size: regionSize) }
+        let ends = try VerbsHost.pair(regions[0], regions[1], VerbsSettings(givingUpAfter: .seconds(10))).map {
+            VerbsMessages($0)
+        }
+        // The short messages are more than the receive requests, and the long messages more than the ring holds.
+        let counts = Array(0..<600) + (0..<30).map { 65_536 - $0 }
+        let sent = counts.map { [UInt8](repeating: UInt8(truncatingIfNeeded: $0), count: $0) }
+        for end in ends {
+            for bytes in sent {
+                end.send(bytes)
+                end.flush()
+            }
+            #expect(end.waitingBytes > 0)
+        }
+        var received: [[[UInt8]]] = [[], []]
+        while received.contains(where: { $0.count < sent.count }) {
+            for (place, end) in ends.enumerated() {
+                received[place] += try end.receive()
+                end.flush()
+            }
+        }
+        #expect(received.allSatisfy { $0 == sent })
+    }
+
+    @Test(
+        "A ring that holds no message is refused",
+        arguments: [(UInt64.max, 16), (100, 16), (0, 1 << 40)] as [(UInt64, UInt64)])
+    func nonsense(length: UInt64, written: UInt64) throws {
+        let link = try LinkedPair()
+        link.memory.memory.region.store(length, at: link.memory.inboxOffset)
+        link.memory.memory.region.store(written, at: VerbsWords(ofMessagesBehind: regionSize).written)
+        #expect(throws: FabricError.self) { try VerbsMessages(link.memory).receive() }
     }
 
     @Test("A write that fails is reported with its status and the vendor's code")

@@ -30,6 +30,32 @@ struct NUMATests {
         }
     }
 
+    @Test("Over RDMA, the rings that a poller writes and the copies that it polls lie on its NUMA node")
+    func ringsOverRDMA() async throws {
+        let rig = try Rig()
+        let nodes = try await rig.found()
+        for (poller, place) in try await nodes[0].status.pollers.compactMap(\.numaNode).enumerated() {
+            var options = GroupOptions()
+            options.poller = poller
+            let ledgers = try await hostEverywhere(GroupID("group \(poller)"), on: nodes, options: options) {
+                Ledger(actorSystem: $0)
+            }
+            for ledger in ledgers { _ = try await ledger.store([UInt8](repeating: 1, count: 10_000)) }
+            for node in nodes {
+                let registry = node.lifecycle.incarnation.registry
+                let places = try await registry.on(registry.pollers.all[poller]) { loop in
+                    let part = loop.groupTable.value.engines.last.flatMap { $0 }?.value.active?.value.part
+                    return part?.layout.members.map { member in
+                        let ring = loop.fabric.peerRegion(of: member.peer).bytes(member.ring)
+                        return Int(lockstep_numa_node_of(ring.baseAddress))
+                    }
+                }
+                #expect(places == [place, place, place])
+            }
+        }
+        await leave(nodes)
+    }
+
     /// Checks the NUMA node of a poller's cores, rings and allocations.
     private func check(_ poller: Int, _ place: Int, on node: Node) async throws {
         let registry = node.lifecycle.incarnation.registry

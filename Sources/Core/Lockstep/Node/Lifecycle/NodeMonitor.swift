@@ -177,6 +177,7 @@ extension Incarnation {
         report.voters = view.voterNames
         report.voterAddresses = view.voters?.latest.addresses ?? []
         for id in view.members.map(\.incarnation) { report.links[id] = membership.inbox.link(to: id)?.0 }
+        report.rdma = membership.rdmaCounts
         report.changes = await membership.changes
         report.silent = await membership.silentMembers
         report.hearsMajority = await membership.asking == nil

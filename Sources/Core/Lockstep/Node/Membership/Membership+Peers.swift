@@ -107,7 +107,9 @@ extension Membership {
 
     /// Tells a node the installed view.
     func tellView(to node: UInt64) {
-        if let installed { rendezvous.mesh.send(.view(ClusterMessage.ViewRecord(installed)), to: node) }
+        guard let installed else { return }
+        let message = ClusterMessage.view(ClusterMessage.ViewRecord(installed))
+        rendezvous.mesh.sendBesideFabric(ClusterMessage.kind, message.bytes, to: node)
     }
 
     /// Ends this node if a member has installed a later view without it.
@@ -134,7 +136,8 @@ extension Membership {
         var unreached: Set<UInt64> = []
         while let installed, ending == nil {
             for member in installed.members where member != me {
-                rendezvous.mesh.send(.whichView, to: member.incarnation)
+                rendezvous.mesh.sendBesideFabric(
+                    ClusterMessage.kind, ClusterMessage.whichView.bytes, to: member.incarnation)
             }
             reopenStalledConnections(&unreached)
             try await sleep(for: .milliseconds(50))

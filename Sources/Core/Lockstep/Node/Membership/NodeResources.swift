@@ -26,6 +26,7 @@ struct NodeResources: Sendable {
             precondition(place == .catalogue, "the first allocations of every region must be the catalogue's")
             layout = Self.layout(at: try region.allocate(Self.layout(at: 0).size))
             words = BulkLayout(start: try region.allocate(BulkLayout(start: 0).size))
+            precondition(region.usedBytes <= Extent.size, "a view change must not wait for a peer to pin an extent")
         } catch {
             throw LockstepError(.unsupportedHost, error.description, cause: error)
         }

@@ -72,6 +72,8 @@ public struct NodeReport: Sendable {
     public internal(set) var voters: [String] = []
     /// The fabric by which this node reaches each other member, by the member's incarnation.
     public internal(set) var links: [UInt64: NodeStatus.Link] = [:]
+    /// The counts of this node's RDMA device; nil if the node has opened none.
+    public internal(set) var rdma: NodeStatus.RDMA?
     /// The number of members that the configuration expects.
     public internal(set) var expected = 0
     var seeds: [NodeAddress] = []

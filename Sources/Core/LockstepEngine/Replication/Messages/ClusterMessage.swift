@@ -47,7 +47,7 @@ package enum ClusterMessage: Codable, Sendable {
 
     package init(_ bytes: [UInt8]) throws { self = try WireReader.value(in: bytes) }
 
-    var bytes: [UInt8] { WireWriter.bytes(ofPlain: self) }
+    package var bytes: [UInt8] { WireWriter.bytes(ofPlain: self) }
 }
 
 extension ClusterMessage.NodeRecord {
