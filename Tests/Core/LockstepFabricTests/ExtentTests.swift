@@ -27,6 +27,14 @@ struct ExtentTests {
                 #expect(homes[extent] == .some(numaNode))
             }
         }
-        #expect(arena.usedBytes > size * 9 / 10)
+        #expect(arena.usedBytes > size * 3 / 4)
+    }
+
+    @Test("The usual rings of two NUMA nodes in turn fill nine tenths of a region")
+    func alternating() {
+        var arena = Arena(size: 1 << 30, start: 2 << 20)
+        var groups = 0
+        while arena.allocate(128, on: groups % 2) != nil, arena.allocate(2 << 20, on: groups % 2) != nil { groups += 1 }
+        #expect(groups > 512 * 9 / 10)
     }
 }

@@ -49,6 +49,10 @@ final class MeshLoop: SocketLoop {
         case .renew(let node):
             closeIfBroken(node.id)
             call(node)
+            // A switch to RDMA brings new memory, or else ends its connection by this time.
+            if connections.contains(where: { $0.id == node.id && $0.awaitsSwitchToRDMA }) {
+                recall(node, after: plan.silenceNanoseconds + ControlLimit.retryNanosecondsMax)
+            }
         case .closeIfBroken(let id):
             closeIfBroken(id)
         case .redial(let id):
@@ -124,7 +128,10 @@ final class MeshLoop: SocketLoop {
         let due = recalls.filter { $0.due <= now }
         recalls.removeAll { $0.due <= now }
         for recall in due { call(recall.node) }
-        for link in connections { link.messages?.flush() }
+        for link in connections {
+            link.messages?.flush()
+            if link.messages?.isBroken == true { close(link) }
+        }
     }
 }
 

@@ -18,10 +18,13 @@ package enum Extent {
 struct Arena {
     static let alignment = 64
 
+    /// A NUMA node takes at least this fraction of the region at a time, so that the unused rests are a small part of the region.
+    private static let sharesOfRegion = 32
+
     private let size: Int
     /// The end of the extents that are in use.
     private var end: Int
-    /// The unused rest of an extent of each NUMA node. The key nil stands for any node.
+    /// The unused rest of the extents of each NUMA node. The key nil stands for any node.
     private var rests: [Int?: Range<Int>]
     private(set) var usedBytes: Int
 
@@ -40,7 +43,8 @@ struct Arena {
         let staysInRest = count <= rest.count || rest.upperBound == end
         let start = staysInRest ? rest.lowerBound : end
         guard count <= size - start else { return nil }
-        let newExtents = end..<max(end, min(Extent.roundingUp(start + count), size))
+        let taken = numaNode == nil ? count : max(count, size / Self.sharesOfRegion)
+        let newExtents = end..<(count <= rest.count ? end : min(Extent.roundingUp(start + taken), size))
         let newRest = start + count..<(count <= rest.count ? rest.upperBound : newExtents.upperBound)
         if staysInRest || newRest.count > rest.count { rests[numaNode] = newRest }
         end = newExtents.upperBound

@@ -39,6 +39,9 @@ package final class VerbsMessages {
     /// A descriptor that is readable when ``receive()`` may have messages, or ``flush()`` room.
     package var descriptor: Int32 { memory.messageChannel.descriptor }
 
+    /// True once the device has given the peer up, so that no message arrives any more.
+    package var isBroken: Bool { !connection.isUp }
+
     /// The time at which ``flush()`` has work although nothing arrives.
     package var deadline: Int64? {
         guard !sender.isIdle else { return nil }
@@ -87,10 +90,10 @@ package final class VerbsMessages {
         sender.post(waking: hasNews)
     }
 
-    /// Flushes, and waits a moment until the writes have arrived.
+    /// Flushes, and waits a moment until all messages have arrived.
     package func drain() {
-        flush()
-        sender.drain()
+        let deadline = lockstep_monotonic_ns() + VerbsSender.lastWordsMax
+        repeat { flush() } while (!waiting.isEmpty || !sender.isIdle) && !isBroken && lockstep_monotonic_ns() < deadline
     }
 
     private var isReportDue: Bool { taken - takenSent >= Self.ringSize / 4 }

@@ -10,7 +10,7 @@ import CLockstep
 final class VerbsSender {
     static let slotBytes = 256
     /// The time allowed for the last writes, in nanoseconds.
-    private static let lastWordsMax: Int64 = 5_000_000
+    static let lastWordsMax: Int64 = 5_000_000
 
     private static let deviceMend = "Look for an error of the adapter in the kernel's log."
 

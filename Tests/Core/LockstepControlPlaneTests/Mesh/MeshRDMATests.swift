@@ -132,7 +132,19 @@ struct MeshRDMATests {
         #expect(try await pair[0].kinds(count: Int(sent)) == Array(1...sent))
         pair[0].mesh.send(sent + 1, [], to: pair[1].mesh.own.id)
         pair[0].mesh.disconnect(pair[1].mesh.own.id)
-        #expect(try await pair[1].kinds(count: Int(sent) + 1) == Array(1...sent + 1))
+        #expect(try await pair[1].kinds(count: Int(sent) + 2) == Array(1...sent + 1) + [Member.disconnected])
+    }
+
+    @Test("A connection whose posts the device has given up ends, although TCP still works")
+    func brokenPosts() async throws {
+        let rig = try Rig()
+        let pair = try await members(in: rig)
+        pair[0].mesh.connect(to: pair[1].mesh.own)
+        for member in pair { _ = try await member.connection() }
+        try rig.hosts.begin(.cutOff(2))
+        defer { #expect(throws: Never.self) { try rig.hosts.end(.cutOff(2)) } }
+        pair[0].mesh.send(1, [], to: pair[1].mesh.own.id)
+        for member in pair { #expect(try await member.kinds(count: 1) == [Member.disconnected]) }
     }
 
     /// Returns two nodes that prefer RDMA, on the hosts 1 and 2.
@@ -191,6 +203,9 @@ struct MeshRDMATests {
 
     /// A mesh and the outcome of its connection attempt.
     private final class Member: Sendable {
+        /// Stands for the end of the connection among the kinds of the posts.
+        static let disconnected: UInt16 = 0
+
         let mesh: Mesh
         private let outcome: Outcome
 
@@ -215,6 +230,7 @@ struct MeshRDMATests {
                 MeshPlan(
                     cluster: cluster, key: .test, own: node, region: try Descriptor(copying: region.descriptor),
                     handler: { event in
+                        if case .disconnected = event { outcome.kinds.withLock { $0.append(Self.disconnected) } }
                         if case .message(_, let kind, _, _) = event { outcome.kinds.withLock { $0.append(kind) } }
                         let text: (Bool, String)? =
                             switch event {

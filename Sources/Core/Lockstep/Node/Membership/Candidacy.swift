@@ -99,6 +99,7 @@ struct Candidacy {
             let asks = looks % Self.looksPerQuestion == 0
             for other in current.members where !followed.contains(other.incarnation) {
                 guard let peerMemory = inbox.memory(of: other.incarnation) else {
+                    asked.remove(other.incarnation)
                     // A malformed record has no address, so the join fails at its deadline.
                     if asks, let node = try? other.node { mesh.connect(to: node) }
                     continue

@@ -26,12 +26,12 @@ final class MeshInbox: Sendable {
     func note(_ event: MeshEvent) {
         switch event {
         case .connected(let node, let peerMemory, let reason):
-            let member = state.withLock { state in
-                state.peerMemories[node.id] = peerMemory
+            let (member, former) = state.withLock { state in
                 state.reasons[node.id] = reason
-                return state.member
+                return (state.member, state.peerMemories.updateValue(peerMemory, forKey: node.id))
             }
-            member?.resources.calls.noteConnected(node.id)
+            // When RDMA replaces TCP, the connection stays and loses no post.
+            if former == nil { member?.resources.calls.noteConnected(node.id) }
             member?.tell { $0.noteConnected(node.id, peerMemory) }
         case .disconnected(let node, _):
             let member = state.withLock { state in
