@@ -115,11 +115,12 @@ struct VerbsClusterTests {
         try rig.hosts.end(.cutOff(3))
         var balance = 0
         var updatesOverRDMA = 0
-        while updatesOverRDMA < 50 {
+        while updatesOverRDMA < 10 {
             balance += 1
             #expect(try await ledgers[balance % 3].deposit(1, to: "x") == balance)
+            // A long call travels in parts, some of which the switch meets on their way.
+            #expect(try await ledgers[2].on(view.members[0]).balance(of: String(repeating: "y", count: 2 << 20)) == 0)
             if try await links() == [.verbs, .verbs, nil] { updatesOverRDMA += 1 }
-            try await Task.sleep(for: .milliseconds(10))
         }
         #expect(nodes[0].membership.view.members.map(\.incarnation) == view.members.map(\.incarnation))
         await leave(nodes)
