@@ -151,7 +151,9 @@ struct VerbsClusterTests {
             Task { try await rig.join(name, on: place + 1) }
         }
         let error = await #expect(throws: LockstepError.self) { _ = try await joining[1].value }
-        #expect(error?.message.contains("over RDMA") == true, "\(error?.message ?? "")")
+        // The route or the probe fails first, depending on whether the kernel still knows the peer's Ethernet address.
+        let message = error?.message ?? ""
+        #expect(message.contains("RDMA") && message.contains("Check that both hosts reach each other"), "\(message)")
         for task in joining { task.cancel() }
         for task in joining { if let node = try? await task.value { await node.leave() } }
         try rig.hosts.end(.cutOff(2))
