@@ -29,7 +29,8 @@ enum StoredBits {
     /// Returns a number of first elements that are unchanged copies of those in another collection. It is 0 unless both are arrays.
     @inlinable
     static func commonPrefixLength<Elements: Collection>(_ one: Elements, _ other: Elements) -> Int {
-        let (size, stride) = (MemoryLayout<Elements.Element>.size, MemoryLayout<Elements.Element>.stride)
+        let size = MemoryLayout<Elements.Element>.size
+        let stride = MemoryLayout<Elements.Element>.stride
         let length = one.withContiguousStorageIfAvailable { one in
             other.withContiguousStorageIfAvailable { other -> Int in
                 guard let first = UnsafeRawPointer(one.baseAddress), let second = UnsafeRawPointer(other.baseAddress)
