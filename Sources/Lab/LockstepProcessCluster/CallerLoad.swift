@@ -15,6 +15,8 @@ final class CallerLoad: Sendable {
 
     /// The number of updates per query, for a caller that makes queries.
     private static let updatesPerQuery: UInt64 = 16
+    /// The time between two attempts while the member is out of its view, or has no majority.
+    private static let retryPause = Duration.milliseconds(10)
 
     /// - Parameter isMixed: True if every second caller has several updates in flight, and the others also make
     ///   queries. Otherwise each caller awaits one update before it makes the next.
@@ -32,7 +34,7 @@ final class CallerLoad: Sendable {
     /// True if a caller makes queries and asks for effects, in a process cluster that mixes calls. The others have several updates on their way.
     static func makesQueries(_ caller: UInt64) -> Bool { caller % 2 == 0 }
 
-    /// Calls until ``stop()``, or until this member is out.
+    /// Calls until ``stop()``, or until this member has left.
     ///
     /// - Parameter attaching: True if one more caller makes updates that travel in parts.
     func run(attaching: Bool = false) async throws {
@@ -87,7 +89,9 @@ final class CallerLoad: Sendable {
                 case .replicaCrashed: if doubted == known { attempt += 1 }
                 // A client's member was killed during a query, which has changed nothing.
                 case .noAnswer: break
-                case .excluded, .notMember: return
+                // The update has not run. The member joins again, or the voters found a new cluster.
+                case .excluded, .notExecuted: try await Task.sleep(for: Self.retryPause)
+                case .notMember: return
                 default: throw error
                 }
             }
@@ -99,7 +103,7 @@ final class CallerLoad: Sendable {
             do {
                 try await ledger.attach(UpdateLedger.attachment(of: .random(in: 270_000...900_000)))
             } catch let error as LockstepError where tolerates(error) {
-                if error.code == .excluded || error.code == .notMember { return }
+                if error.code == .notMember { return }
             }
             try await Task.sleep(for: .milliseconds(50))
         }
@@ -110,13 +114,15 @@ final class CallerLoad: Sendable {
         while true {
             do {
                 return try await ledger.askForEffect(sequence, of: caller)
-            } catch let error as LockstepError
-                where !isStrict && [.outcomeUnknown, .replicaCrashed].contains(error.code)
-            {}
+            } catch let error as LockstepError where !isStrict && (error.isUnavailable || error.code == .replicaCrashed)
+            {
+                try await Task.sleep(for: Self.retryPause)
+            }
         }
     }
 
-    /// Keeps calls in flight until ``stop()``. If it throws, no call is in flight any more.
+    /// Keeps calls in flight until ``stop()``. If it throws, no call is in flight any more, and the error is
+    /// `outcomeUnknown` if a call after `known` may have run.
     private func callMany(
         _ callsAtOnce: Int, as caller: Int, _ id: UInt64, behind known: inout UInt64, _ attempt: UInt64
     ) async throws {
@@ -133,10 +139,18 @@ final class CallerLoad: Sendable {
                 sheet.note(known, result, by: caller)
             } while true
         } catch {
+            var mayHaveRun = false
             for call in calls {
-                do { _ = try await call.value } catch { if isStrict { throw error } }
+                do {
+                    _ = try await call.value
+                    mayHaveRun = true
+                } catch {
+                    if isStrict { throw error }
+                    if (error as? LockstepError)?.code == .outcomeUnknown { mayHaveRun = true }
+                }
             }
-            throw error
+            guard !isStrict, mayHaveRun, (error as? LockstepError)?.isUnavailable == true else { throw error }
+            throw LockstepError(.outcomeUnknown, "Other calls of the pipeline may have run: \(error)")
         }
     }
 }

@@ -15,6 +15,8 @@ package struct MemberProcess {
     /// The final state of the member's replica, as the member reports it.
     package private(set) var replica: RunVerdict.Replica
     package private(set) var hasEnded = false
+    /// The number of times that the member joined again after an exclusion that no injected fault explains.
+    private(set) var unexpectedReturns: UInt64 = 0
     private(set) var effects = EffectRecord()
     /// The coordination calls of the member's clients.
     private(set) var history = CoordinationHistory.Member()
@@ -23,7 +25,7 @@ package struct MemberProcess {
     /// The longest pause of the member's callers since watching began, in nanoseconds.
     package private(set) var longestPause: UInt64 = 0
     private var watchedSince: Int64 = .max
-    /// The number of results that the member's callers had when it reported its view.
+    /// The number of results that the member's callers had at the last ``forgetWork()``.
     private var resultsBefore: UInt64 = 0
     private let callers: Int
 
@@ -57,8 +59,10 @@ package struct MemberProcess {
         switch WorkerMessage(line) {
         case .begins(let descriptor): open(Int32(clamping: descriptor))
         case .view(let view):
+            let hasReturned = self.view.map { $0.incarnation != view.incarnation } ?? false
+            if hasReturned, !allowedEnds.contains(WorkerProgram.excluded) { unexpectedReturns += 1 }
             self.view = view
-            resultsBefore = results
+            forgetWork()
         case .caller(let caller, let sequence): replica.sequences[caller] = sequence
         case .result(let update, let result): replica.results[update] = result
         case .effect(let update, let version): effects.note(update, version: version)
@@ -108,7 +112,10 @@ package struct MemberProcess {
 
     private var results: UInt64 { acknowledged.reduce(0) { $0 + $1.sequence } }
 
-    /// True if the member's callers get results in the view that it reported last.
+    /// Lets only later results show that the member is at work.
+    mutating func forgetWork() { resultsBefore = results }
+
+    /// True if the member's callers have got results since its last view, and since ``forgetWork()``.
     package var isAtWork: Bool { view != nil && results > resultsBefore + resultsAtWork }
 
     /// The member's state or exit status, with its last output, as readable text.

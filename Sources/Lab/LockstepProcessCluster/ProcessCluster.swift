@@ -14,7 +14,7 @@ package final class ProcessCluster {
     /// The client processes, into which no faults are injected.
     private var clients: [MemberProcess] = []
     /// The number of members that ended without an injected fault, in a tolerated way.
-    package private(set) var unexpectedEnds: UInt64 = 0
+    private var unexpectedEnds: UInt64 = 0
     private var startedEver = 0
     private let setup: Setup
     package let name = "processes-\(getpid())-\(String(UInt16.random(in: 4096...UInt16.max), radix: 16))"
@@ -164,6 +164,11 @@ package final class ProcessCluster {
         return members[place].process
     }
 
+    /// The number of exclusions that no injected fault explains, whether the member has ended or has joined again.
+    package var unexpectedExclusions: UInt64 {
+        (members + former).reduce(unexpectedEnds) { $0 + $1.unexpectedReturns }
+    }
+
     package func isRunning(_ name: String) -> Bool { members.contains { $0.name == name } }
 
     private func place(of name: String) -> Int {
@@ -256,8 +261,9 @@ package final class ProcessCluster {
         try wait(for: "The end of \(ending.map(\.name).joined(separator: ", "))") { $0.ending.isEmpty }
     }
 
-    /// Waits until exactly the running members form one view, and get results in it.
+    /// Waits until exactly the running members form one view, and get new results in it.
     package func settle() throws {
+        for index in members.indices { members[index].forgetWork() }
         try wait(for: "A view of those that are left, all of them at work,") { $0.isSettled }
         for index in members.indices { members[index].allowedEnds = [] }
     }

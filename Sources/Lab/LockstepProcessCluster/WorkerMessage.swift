@@ -58,11 +58,12 @@ package enum WorkerMessage: MemberMessage {
     }
 }
 
-/// A view, with the reporting member's rank in it.
+/// A view, with the reporting member's rank and incarnation in it.
 package struct ReportedView: Equatable {
     package var number: UInt64 = 0
     package var rank: UInt64 = 0
     package var members: UInt64 = 0
+    package var incarnation: UInt64 = 0
 }
 
 /// One of a caller's updates.
@@ -83,10 +84,11 @@ extension ReportedView {
         number = fields.take("number")
         rank = fields.take("rank")
         members = fields.take("members")
+        incarnation = fields.take("incarnation")
     }
 
     fileprivate var fields: [(String, UInt64)] {
-        [("number", number), ("rank", rank), ("members", members)]
+        [("number", number), ("rank", rank), ("members", members), ("incarnation", incarnation)]
     }
 }
 

@@ -38,6 +38,8 @@ package struct WorkerProgram {
             configuration.fabric = .tcp(.plaintext)
             configuration.listen = address
             configuration.seeds = try arguments.addresses("seeds")
+            // An excluded voter still counts, so its exit could cost the others their majority for good.
+            configuration.rejoin = .automatically
         }
         if case let directory = try arguments.text("data"), !directory.isEmpty {
             configuration.dataDirectory = directory
@@ -152,7 +154,8 @@ package struct WorkerProgram {
     private func tellViews(_ node: Node) async {
         for await view in node.views {
             let message = ReportedView(
-                number: view.number, rank: UInt64(view.rank), members: UInt64(view.members.count)
+                number: view.number, rank: UInt64(view.rank), members: UInt64(view.members.count),
+                incarnation: view.me.incarnation
             )
             Terminal.writeLine(WorkerMessage.view(message).line)
         }

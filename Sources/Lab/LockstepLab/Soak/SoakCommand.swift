@@ -78,6 +78,8 @@ struct SoakCommand: ParsableCommand {
         if rolling, coordination || canary {
             throw ValidationError("--rolling cannot be combined with --coordination or --canary.")
         }
+        // The checker of holds takes an exclusion for the end of the member's process.
+        if tcp, coordination { throw ValidationError("--tcp cannot be combined with --coordination.") }
         if durable, coordination || tcp || canary {
             throw ValidationError("--durable cannot be combined with --coordination, --tcp or --canary.")
         }

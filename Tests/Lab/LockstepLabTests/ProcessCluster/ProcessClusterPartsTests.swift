@@ -142,7 +142,7 @@ struct WorkerMessageTests {
     @Test(
         "A process cluster message survives a round trip through its text line",
         arguments: [
-            WorkerMessage.begins(descriptor: 9), .view(ReportedView(number: 3, rank: 1, members: 4)),
+            WorkerMessage.begins(descriptor: 9), .view(ReportedView(number: 3, rank: 1, members: 4, incarnation: 7)),
             .caller(.max, sequence: 17), .result(CallerUpdate(caller: 1, sequence: 2), 3),
             .effect(CallerUpdate(caller: 1, sequence: 2), version: 3),
             .end(FinalState(hash: .max, repeated: 1, skipped: 2)),

@@ -55,7 +55,7 @@ final class DurableCluster: SoakCluster {
     func check() throws { report.add(try cluster.conclude()) }
 
     func finish() {
-        report[.exclusions] += cluster.unexpectedEnds
+        report[.exclusions] += cluster.unexpectedExclusions
         if report.violation != nil {
             folder.isKept = true
             report.keptFolder = folder.path

@@ -38,14 +38,7 @@ final class WaveCluster: SoakCluster {
 
     func check() throws { report.add(try cluster.conclude()) }
 
-    func finish() { report[.falseSuspicions] += cluster.unexpectedEnds }
-
-    /// False if the end of one more member would cost the majority. Between hosts, a member that was excluded without a fault
-    /// since the wave was drawn is still a voter.
-    private var canSpareMember: Bool {
-        let size = cluster.members.compactMap(\.view?.members).reduce(cluster.members.count) { min($0, Int($1)) }
-        return !setup.isOverTCP || 2 * (size - 1) > setup.members
-    }
+    func finish() { report[.falseSuspicions] += cluster.unexpectedExclusions }
 
     private func play(_ wave: SoakWave) throws {
         let names = cluster.namesByRank
@@ -55,10 +48,9 @@ final class WaveCluster: SoakCluster {
         for step in wave.steps {
             try cluster.wait(until: start + .milliseconds(step.start))
             report.tell("    after \(step.start) ms \(step.event.sentence(names))")
-            // A member that was excluded meanwhile has exited by itself.
+            // On one host, a member that was excluded meanwhile has exited.
             if let name = step.event.victim.map({ names[$0] }), !cluster.isRunning(name) { continue }
             switch step.event {
-            case .kill where !canSpareMember, .leave where !canSpareMember: continue
             case .kill(let rank): cluster.dismiss(names[rank], allowing: [.signal(SIGKILL)]).kill()
             // Others may think it dead before it has left.
             case .leave(let rank):
