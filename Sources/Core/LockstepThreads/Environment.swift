@@ -11,7 +11,7 @@ package protocol Environment: AnyObject, Sendable {
 }
 
 /// The environment of the simulated process whose code runs on this thread; nil outside a simulation.
-var simulatedEnvironment: (any Environment)? {
+package var simulatedEnvironment: (any Environment)? {
     lockstep_simulated_process().flatMap {
         Unmanaged<AnyObject>.fromOpaque($0).takeUnretainedValue() as? any Environment
     }

@@ -99,6 +99,35 @@ struct PollersTests {
         }
     }
 
+    @Test("A task on a group's executor runs on the new poller after its node has joined again")
+    func tasksFollowARejoin() async throws {
+        try await withCluster(of: 2, configure: { $0.rejoin = .automatically }) { nodes in
+            let ledgers = try await hostLedger(on: nodes)
+            let former = nodes[1].lifecycle.incarnation.registry.pollers.first
+            let task = Task(executorPreference: nodes[1].executor(for: "ledger")) {
+                await nodes[1].membership.depart(because: .excluded(view: 0))
+                // Calls fail until the node is back.
+                while (try? await ledgers[1].deposit(1, to: "x")) == nil { try await Task.sleep(for: .milliseconds(5)) }
+                try await Task.sleep(for: .milliseconds(1))
+                return [former, nodes[1].lifecycle.incarnation.registry.pollers.first].map { $0.isIsolatingCurrentContext() == true }
+            }
+            #expect(try await task.value == [false, true])
+        }
+    }
+
+    @Test("A task of a poller that has ended does not run within the thread that resumes it")
+    func endedPollerRunsNothingInline() async throws {
+        let nodes = try await ClusterFixture(size: 1).found()
+        let poller = nodes[0].lifecycle.incarnation.registry.pollers.first
+        await leave(nodes)
+        while poller.run({ _ in }) { await Task.yield() }
+        // The poller's own thread runs the first jobs after its end.
+        for _ in 0..<20 {
+            let (thread, task) = (currentThread(), Task(executorPreference: PollerTasks(poller)) { currentThread() })
+            #expect(await task.value != thread)
+        }
+    }
+
     @Test("Members must agree on a group's poller partition")
     func membersMustAgreeOnThePollerOfAGroup() async throws {
         try await withCluster(of: 2) { nodes in

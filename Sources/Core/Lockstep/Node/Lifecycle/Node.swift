@@ -175,16 +175,17 @@ public final class Node: Sendable {
     /// Task(executorPreference: node.executor) { try await ticks.post(byteCount: 8) { … } }
     /// ```
     ///
-    /// Where a node has several pollers, ``executor(for:)`` returns the executor of a group's poller.
-    public var executor: any TaskExecutor { executor(of: lifecycle.incarnation.registry.pollers.first) }
+    /// Where a node has several pollers, ``executor(for:)`` returns the executor of a group's poller. If the node joins again
+    /// after an exclusion, the tasks move to its new poller.
+    public var executor: any TaskExecutor { executor(on: \.first) }
 
     /// Runs tasks on the poller of a group that this node hosts; on the first, if it does not host it.
-    public func executor(for group: GroupID) -> any TaskExecutor {
-        executor(of: lifecycle.incarnation.registry.pollers.poller(of: group))
-    }
+    public func executor(for group: GroupID) -> any TaskExecutor { executor { $0.poller(of: group) } }
 
-    private func executor(of poller: Poller) -> any TaskExecutor {
-        lifecycle.incarnation.registry.pollers.executor(of: poller)
+    private func executor(on choose: @escaping @Sendable (Pollers) -> Poller) -> any TaskExecutor {
+        PollerTasks(choose(lifecycle.incarnation.registry.pollers)) { [weak lifecycle] in
+            lifecycle.map { choose($0.incarnation.registry.pollers) }
+        }
     }
 
     /// The status of this node and of the groups that it hosts. `lockstep status` prints it for all nodes of this host.

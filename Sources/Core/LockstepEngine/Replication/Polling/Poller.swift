@@ -35,7 +35,7 @@ package final class Poller: SerialExecutor {
     private let inbox = Mutex(Inbox())
     private let waker: FabricWaker
     /// The thread that runs jobs now: the poller's, that of a task that borrows the loop, or, after the poller has
-    /// ended, the one that enqueues a job.
+    /// ended, the one that runs the remaining jobs.
     private let thread = Atomic<UInt>(0)
     /// The loop, which the poller's thread retains. Only the holder of the loop lock touches it.
     private nonisolated(unsafe) var loop: Unmanaged<PollerLoop>?
@@ -219,7 +219,7 @@ package final class Poller: SerialExecutor {
         }
     }
 
-    /// Ends the poller. Later jobs run on the thread that enqueues them, one at a time, so that none waits for ever.
+    /// Ends the poller. Later jobs run on another thread, one at a time, so that none waits for ever.
     private func end(_ loop: PollerLoop) {
         let left = inbox.withLock { inbox in
             inbox.hasEnded = true
@@ -247,12 +247,18 @@ package final class Poller: SerialExecutor {
             inbox.isDraining = true
             return true
         }
-        if mustDrain {
-            drain()
-        } else if !isOnThread {
-            waker.wake()
+        guard mustDrain else {
+            if !isOnThread { waker.wake() }
+            return
         }
+        // A simulated node has no threads once it has ended.
+        guard simulatedEnvironment == nil else { return drain() }
+        // Not on this thread, which may be another poller in the middle of an update.
+        BlockingThread.run(named: "lockstep-drain") { [self] in drain() }
     }
+
+    /// Queues a job of a task. Returns false, and queues nothing, if the poller has ended.
+    fileprivate func enqueueUnlessEnded(_ job: Job) -> Bool { leave { $0.jobs.append(job) } }
 
     private func drain() {
         let before = thread.exchange(currentThread(), ordering: .relaxed)
@@ -311,11 +317,18 @@ package final class Poller: SerialExecutor {
 /// isolated to the poller would be enqueued again at each call of a nonisolated function.
 package final class PollerTasks: TaskExecutor {
     private let poller: Poller
+    private let successor: (@Sendable () -> Poller?)?
 
-    init(_ poller: Poller) { self.poller = poller }
+    /// - Parameter successor: Returns the poller of the node's present incarnation, which takes the tasks after `poller` has ended.
+    package init(_ poller: Poller, successor: (@Sendable () -> Poller?)? = nil) {
+        self.poller = poller
+        self.successor = successor
+    }
 
     package func enqueue(_ job: consuming ExecutorJob) {
-        poller.enqueue(Poller.Job(job: UnownedJob(job), preference: asUnownedTaskExecutor()))
+        let job = Poller.Job(job: UnownedJob(job), preference: asUnownedTaskExecutor())
+        guard !poller.enqueueUnlessEnded(job) else { return }
+        (successor?() ?? poller).enqueue(job)
     }
 
     package func asUnownedTaskExecutor() -> UnownedTaskExecutor { UnownedTaskExecutor(ordinary: self) }
