@@ -198,7 +198,7 @@ let package = Package(
     targets: [
         // Core: the runtime, from the bottom up. `import Lockstep` builds nothing else.
         .c("Core/CLockstep"),
-        .swift("Core/LockstepFabric", ["CLockstep"]),
+        .swift("Core/LockstepFabric", ["CLockstep", .deque]),
         .swift("Core/LockstepProtocol", ["LockstepFabric", .deque]),
         .systemLibrary(name: "CLibcrypto", path: "Sources/Core/CLibcrypto", providers: [.apt(["libssl-dev"])]),
         .swift("Core/LockstepCrypto", ["CLibcrypto"]),

@@ -68,7 +68,7 @@ int lockstep_memory_map(size_t size, void **base) {
     return 0;
 }
 
-int lockstep_memory_prepare_for_pinning(void *base, size_t size) {
+int lockstep_memory_prepare_for_placing(void *base, size_t size) {
     // A kernel without huge pages refuses this advice, and does not need it.
     madvise(base, size, MADV_NOHUGEPAGE);
     return madvise(base, size, MADV_DONTFORK) == 0 ? 0 : -errno;

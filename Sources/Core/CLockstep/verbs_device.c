@@ -97,10 +97,11 @@ int lockstep_verbs_domain(struct ibv_context *context, struct ibv_pd **domain) {
 
 void lockstep_verbs_free_domain(struct ibv_pd *domain) { verbs_library.dealloc_pd(domain); }
 
-int lockstep_verbs_register(struct ibv_pd *domain, const void *base, size_t size, int is_writable, struct ibv_mr **memory,
+int lockstep_verbs_register(struct ibv_pd *domain, const void *base, size_t size, enum lockstep_verbs_access use, struct ibv_mr **memory,
                             struct lockstep_verbs_keys *keys) {
-    // Without IBV_ACCESS_RELAXED_ORDERING: data must arrive before the counter that covers it.
-    int access = is_writable ? IBV_ACCESS_LOCAL_WRITE | IBV_ACCESS_REMOTE_WRITE : 0;
+    int access = use == LOCKSTEP_VERBS_READING ? 0 : IBV_ACCESS_LOCAL_WRITE | IBV_ACCESS_REMOTE_WRITE;
+    // The library and the kernel drop this flag where it is not supported.
+    if (use == LOCKSTEP_VERBS_UNORDERED_WRITES) access |= IBV_ACCESS_RELAXED_ORDERING;
     *memory = verbs_library.reg_mr(domain, (void *)base, size, access);
     if (!*memory) return verbs_error(errno);
     *keys = (struct lockstep_verbs_keys){.local = (*memory)->lkey, .remote = (*memory)->rkey};

@@ -92,26 +92,19 @@ int lockstep_verbs_fence(struct ibv_qp *queue_pair) {
     return error ? verbs_error(error) : 0;
 }
 
-int lockstep_verbs_post(struct ibv_qp *queue_pair, const struct lockstep_verbs_write *writes, uint32_t count) {
-    if (count > LOCKSTEP_VERBS_WRITES_MAX) return -EINVAL;
-    struct ibv_send_wr requests[LOCKSTEP_VERBS_WRITES_MAX];
-    struct ibv_sge parts[LOCKSTEP_VERBS_WRITES_MAX];
-    for (uint32_t i = 0; i < count; i++) {
-        const struct lockstep_verbs_write *write = &writes[i];
-        parts[i] = (struct ibv_sge){.addr = write->source, .length = write->length, .lkey = write->source_key};
-        requests[i] = (struct ibv_send_wr){
-            .wr_id = write->request,
-            .next = i + 1 < count ? &requests[i + 1] : NULL,
-            .sg_list = &parts[i],
-            .num_sge = 1,
-            .opcode = write->flags & LOCKSTEP_VERBS_WAKING ? IBV_WR_RDMA_WRITE_WITH_IMM : IBV_WR_RDMA_WRITE,
-            .send_flags = (write->flags & LOCKSTEP_VERBS_INLINE ? IBV_SEND_INLINE : 0) |
-                          (write->flags & LOCKSTEP_VERBS_SIGNALLED ? IBV_SEND_SIGNALED : 0),
-            .wr.rdma = {.remote_addr = write->destination, .rkey = write->destination_key},
-        };
-    }
+int lockstep_verbs_post(struct ibv_qp *queue_pair, const struct lockstep_verbs_write *write) {
+    struct ibv_sge part = {.addr = write->source, .length = write->length, .lkey = write->source_key};
+    struct ibv_send_wr request = {
+        .wr_id = write->request,
+        .sg_list = &part,
+        .num_sge = 1,
+        .opcode = write->flags & LOCKSTEP_VERBS_WAKING ? IBV_WR_RDMA_WRITE_WITH_IMM : IBV_WR_RDMA_WRITE,
+        .send_flags = (write->flags & LOCKSTEP_VERBS_INLINE ? IBV_SEND_INLINE : 0) |
+                      (write->flags & LOCKSTEP_VERBS_SIGNALLED ? IBV_SEND_SIGNALED : 0),
+        .wr.rdma = {.remote_addr = write->destination, .rkey = write->destination_key},
+    };
     struct ibv_send_wr *refused;
-    int error = count ? ibv_post_send(queue_pair, requests, &refused) : 0;
+    int error = ibv_post_send(queue_pair, &request, &refused);
     return error ? verbs_error(error) : 0;
 }
 

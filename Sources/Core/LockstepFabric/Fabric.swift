@@ -54,11 +54,14 @@ package protocol Fabric: AnyObject {
     /// need a wake-up.
     var isWithinHost: Bool { get }
 
-    /// True if a device writes the pushes of some peer, so that a thread which polls needs no system call to receive them.
+    /// True if a device brings the pushes of some peer, so that ``poll()`` needs no system call to receive them.
     var hasRDMAPeers: Bool { get }
 
     /// Returns true if a peer's region is that peer's own memory.
     func sharesMemory(with peer: Peer) -> Bool
+
+    /// Returns the channel for the blocks of large messages to a peer; nil if they must travel as pushes.
+    func blockChannel(to peer: Peer) -> (any BlockChannel)?
 }
 
 extension Fabric {
@@ -75,6 +78,8 @@ extension Fabric {
     package var hasRDMAPeers: Bool { false }
 
     package func sharesMemory(with peer: Peer) -> Bool { false }
+
+    package func blockChannel(to peer: Peer) -> (any BlockChannel)? { nil }
 
     package func coresWantedByPeers(beside core: Int) -> [Int] { [] }
 

@@ -225,6 +225,10 @@ package final class NodeFabric: Fabric {
 
     package func sharesMemory(with peer: Peer) -> Bool { memories[peer.index] is SharedPeerMemory }
 
+    package func blockChannel(to peer: Peer) -> (any BlockChannel)? {
+        remotes.value.first { $0.peer == peer && $0.link.blocks != nil }?.link.blocks
+    }
+
     package func coresWantedByPeers(beside core: Int) -> [Int] {
         region.storeReleasing(UInt64(core + 1), at: channel.coreOffset)
         var cores = links.value.compactMap(\.core)

@@ -70,6 +70,17 @@ package struct Region: @unchecked Sendable {
         }
     }
 
+    /// Lets the pages of a range lie on a NUMA node, as far as they are not in memory yet.
+    func prefer(numaNode: Int, for range: Range<Int>) throws(FabricError) {
+        let result = lockstep_numa_prefer(base + range.lowerBound, range.count, Int32(numaNode))
+        guard result == 0 else {
+            throw .system(
+                "Memory cannot be placed on NUMA node \(numaNode)", -result,
+                mend: "Allow this process the system call mbind, or set `pollers` to a count."
+            )
+        }
+    }
+
     /// The region as its own owner reads it.
     package var peerRegion: PeerRegion { PeerRegion(base: UnsafeRawPointer(base), size: size) }
 

@@ -15,7 +15,7 @@
 
 enum {
     QUEUE_DEPTH_MAX = 1 << 15,
-    INLINE_BYTES_MAX = 128,
+    INLINE_BYTES_MAX = 256,
     // The headers of IPv4, UDP and InfiniBand around the first packet of a write.
     HEADER_BYTES = 60,
     RETRY_FOR_EVER = 7,
@@ -67,6 +67,12 @@ struct queue_pair {
     size_t receives;
     // The time at which the oldest write was first lost; 0 if it was not.
     double lost_since;
+    // The bytes of a received write that are not in memory yet.
+    struct {
+        uint64_t address;
+        size_t length;
+        char bytes[16];
+    } late;
     struct queue_pair *next;
 };
 
@@ -133,17 +139,40 @@ static struct queue_pair *destination(struct queue_pair *pair, const struct writ
     return here.is_cut_off || there.is_cut_off || (here.is_isolated && there.is_isolated) || is_too_large ? NULL : peer;
 }
 
-// Stores the last word first, because the bytes within one write have no order.
-static void place(const struct write *write) {
-    const bool is_inline = write->request.send_flags & IBV_SEND_INLINE;
-    const char *source = is_inline ? write->inline_bytes : (const char *)(uintptr_t)write->source.addr;
-    uint64_t *target = (uint64_t *)(uintptr_t)write->request.wr.rdma.remote_addr;
-    assert(write->source.length % 8 == 0 && (uintptr_t)target % 8 == 0 && "a write must consist of whole words");
-    for (size_t index = write->source.length / 8; index-- > 0;) {
+// Stores some words of a write, the last word first, because the bytes within one write have no order. A block need not consist of words.
+static void store(uint64_t address, const char *source, size_t length) {
+    if ((address | length) % 8 != 0) {
+        memcpy((void *)(uintptr_t)address, source, length);
+        return;
+    }
+    for (size_t index = length / 8; index-- > 0;) {
         uint64_t word;
         memcpy(&word, source + 8 * index, sizeof word);
-        __atomic_store_n(&target[index], word, __ATOMIC_RELEASE);
+        __atomic_store_n((uint64_t *)(uintptr_t)address + index, word, __ATOMIC_RELEASE);
     }
+}
+
+static void place_late_bytes(struct queue_pair *receiver) {
+    if (receiver->late.length > 0) store(receiver->late.address, receiver->late.bytes, receiver->late.length);
+    receiver->late.length = 0;
+}
+
+// Places a write. A device that reorders keeps the middle of a write back, so that its ends and later writes are there first.
+static void place(const struct write *write, struct queue_pair *receiver, bool is_waking) {
+    const bool is_inline = write->request.send_flags & IBV_SEND_INLINE;
+    const char *source = is_inline ? write->inline_bytes : (const char *)(uintptr_t)write->source.addr;
+    const uint64_t address = write->request.wr.rdma.remote_addr;
+    const size_t length = write->source.length, start = length / 16 * 8, end = start + sizeof receiver->late.bytes;
+    // A completion at the receiver vouches for the write that has caused it.
+    if (!device_of(receiver->verbs.context)->faults.reorders || is_waking || receiver->late.length > 0 || end > length) {
+        store(address, source, length);
+        return;
+    }
+    receiver->late.address = address + start;
+    receiver->late.length = end - start;
+    memcpy(receiver->late.bytes, source + start, end - start);
+    store(address + end, source + end, length - end);
+    store(address, source, start);
 }
 
 // Tries the oldest write of a queue pair. Returns false if the write has to wait, and otherwise sets its status.
@@ -168,7 +197,7 @@ static bool try_write(struct queue_pair *pair, const struct write *write, enum i
         if (pair->retries.rnr_retry == RETRY_FOR_EVER) return false;
         *status = IBV_WC_RNR_RETRY_EXC_ERR;
     } else {
-        place(write);
+        place(write, peer, is_waking);
         if (is_waking) {
             peer->receives--;
             complete(peer->verbs.recv_cq, (struct ibv_wc){.opcode = IBV_WC_RECV_RDMA_WITH_IMM});
@@ -329,6 +358,11 @@ static int dealloc_pd(struct ibv_pd *domain) {
 
 static struct ibv_mr *reg_mr(struct ibv_pd *verbs, void *base, size_t size, int access) {
     LOCKED;
+    const struct lockstep_stand_in *device = device_of(verbs->context);
+    if (device->faults.registration_bytes_max > 0 && size > device->faults.registration_bytes_max) {
+        errno = ENOMEM;
+        return NULL;
+    }
     struct domain *domain = (struct domain *)verbs;
     struct registration *registration = create(verbs->context, sizeof *registration);
     const uint32_t key = ++last_number;
@@ -427,6 +461,7 @@ static int modify_qp(struct ibv_qp *verbs, struct ibv_qp_attr *attributes, int m
     struct queue_pair *pair = (struct queue_pair *)verbs;
     if (attributes->qp_state == IBV_QPS_RTR) pair->path = *attributes;
     if (attributes->qp_state == IBV_QPS_RTS) pair->retries = *attributes;
+    if (attributes->qp_state == IBV_QPS_ERR) pair->late.length = 0;
     verbs->state = attributes->qp_state;
     advance_all();
     return 0;
@@ -481,6 +516,9 @@ struct lockstep_stand_in_faults lockstep_stand_in_get_faults(struct lockstep_sta
 void lockstep_stand_in_set_faults(struct lockstep_stand_in *device, struct lockstep_stand_in_faults faults) {
     LOCKED;
     device->faults = faults;
+    for (struct queue_pair *pair = queue_pairs; pair; pair = pair->next) {
+        if (device_of(pair->verbs.context) == device) place_late_bytes(pair);
+    }
     advance_all();
 }
 

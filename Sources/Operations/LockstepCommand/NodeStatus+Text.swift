@@ -108,8 +108,8 @@ extension NodeStatus {
 extension NodeStatus.RDMA {
     fileprivate var text: String {
         """
-          RDMA by \(device) port \(port): \(requests.grouped) writes, \(doorbells.grouped) doorbells, \(completions.grouped) \
-        completions, \(wakes.grouped) wake-ups, \(staged.grouped) copied
+          RDMA by \(device) port \(port): \(requests.grouped) writes of \(bytes.grouped) bytes, \(completions.grouped) \
+        completions, \(wakes.grouped) wake-ups, \(registrations.grouped) buffers registered
 
         """
     }

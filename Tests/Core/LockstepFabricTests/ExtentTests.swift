@@ -21,9 +21,9 @@ struct ExtentTests {
             #expect(bytes.count == count && bytes.upperBound <= size && taken.isDisjoint(RangeSet(bytes)))
             taken.insert(contentsOf: bytes)
             for offset in stride(from: newExtents.lowerBound, to: newExtents.upperBound, by: Extent.size) {
-                #expect(homes.updateValue(numaNode, forKey: Extent.index(at: offset)) == nil)
+                #expect(homes.updateValue(numaNode, forKey: offset / Extent.size) == nil)
             }
-            for extent in Extent.index(at: bytes.lowerBound)...Extent.index(at: bytes.upperBound - 1) {
+            for extent in bytes.lowerBound / Extent.size...(bytes.upperBound - 1) / Extent.size {
                 #expect(homes[extent] == .some(numaNode))
             }
         }

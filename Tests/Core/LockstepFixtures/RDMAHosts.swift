@@ -91,7 +91,8 @@ final class RDMAHosts: @unchecked Sendable {
     /// Takes the right to open an imitated device from this process.
     func forbid(_ host: Int) { changeFaults(of: host) { $0.is_forbidden = true } }
 
-    private func changeFaults(of host: Int, _ change: (inout lockstep_stand_in_faults) -> Void) {
+    /// Changes the faults of an imitated device, and places the writes that it has kept back.
+    func changeFaults(of host: Int, _ change: (inout lockstep_stand_in_faults) -> Void) {
         var faults = lockstep_stand_in_get_faults(standIns[host - 1])
         change(&faults)
         lockstep_stand_in_set_faults(standIns[host - 1], faults)

@@ -18,15 +18,18 @@ int lockstep_peer_region_map(int descriptor, size_t size, const void **base);
 // Maps zeroed memory of this process alone, which takes room only where it is written.
 int lockstep_memory_map(size_t size, void **base);
 
-// Prepares private memory of which a device will pin parts. A child process does not get it, because a fork would copy every pinned page.
-// It has no huge pages, each of which would take its neighbors to one NUMA node.
-int lockstep_memory_prepare_for_pinning(void *base, size_t size);
+// Prepares private memory for RDMA. It has no huge pages, each of which would take its neighbors to one NUMA node. A child process does not
+// get it, because a fork would copy every pinned page.
+int lockstep_memory_prepare_for_placing(void *base, size_t size);
 
 // Returns 0 if the limit on locked memory and the capabilities of this process let it lock so many bytes.
 int lockstep_memory_may_lock(size_t size);
 
 // Copies words to an aligned address, each atomically: a reader sees a word's old or new value, never a mix.
 void lockstep_store_words(void *to, const void *from, size_t words);
+
+// Returns the XXH64 of some words with the seed 0, as Yann Collet's specification of xxHash defines it.
+uint64_t lockstep_xxh64_of_words(const void *bytes, size_t words);
 
 // Prefetches the cache line of an address for writing: the core that last used the line gives it up now, and not while
 // the write waits for it.

@@ -72,8 +72,16 @@ struct lockstep_verbs_keys {
     uint32_t local, remote;
 };
 
-// Registers memory, which pins all of it in RAM. `is_writable` lets the other end of a queue pair write it.
-int lockstep_verbs_register(struct ibv_pd *domain, const void *base, size_t size, int is_writable, struct ibv_mr **memory,
+// What the other end of a queue pair may do with registered memory. The own device may always read it.
+enum lockstep_verbs_access {
+    LOCKSTEP_VERBS_READING,
+    LOCKSTEP_VERBS_ORDERED_WRITES,
+    // Writes with PCIe's relaxed ordering, where the library and the device have it.
+    LOCKSTEP_VERBS_UNORDERED_WRITES,
+};
+
+// Registers memory, which pins all of it in RAM.
+int lockstep_verbs_register(struct ibv_pd *domain, const void *base, size_t size, enum lockstep_verbs_access use, struct ibv_mr **memory,
                             struct lockstep_verbs_keys *keys);
 void lockstep_verbs_deregister(struct ibv_mr *memory);
 
@@ -157,11 +165,7 @@ struct lockstep_verbs_write {
     uint32_t flags;
 };
 
-// The most writes that one call posts.
-#define LOCKSTEP_VERBS_WRITES_MAX 32
-
-// Posts writes as one linked list, of which the device is told once.
-int lockstep_verbs_post(struct ibv_qp *queue_pair, const struct lockstep_verbs_write *writes, uint32_t count);
+int lockstep_verbs_post(struct ibv_qp *queue_pair, const struct lockstep_verbs_write *write);
 
 // Posts receive requests, which waking writes use up.
 int lockstep_verbs_receive(struct ibv_qp *queue_pair, uint32_t count);

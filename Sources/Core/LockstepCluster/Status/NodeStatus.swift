@@ -107,29 +107,29 @@ public struct NodeStatus: Sendable, Hashable, Codable {
         public let port: Int
         /// Writes (work requests) to all peers.
         public let requests: Int
-        /// The number of times that the device was notified of writes.
-        public let doorbells: Int
+        /// The bytes of those writes.
+        public let bytes: Int
         /// The requested write completions that have arrived.
         public let completions: Int
         /// Writes that woke a sleeping peer.
         public let wakes: Int
-        /// Writes that were too long for a request to hold, and too short to be read where they are: they were copied.
-        public let staged: Int
         /// Writes that announce the sleep of a thread, or answer such an announcement. Pollers with cores of their own need few.
         public let promises: Int
+        /// The buffers of large values that were registered with the device. A buffer is used again for later values.
+        public let registrations: Int
 
         package init(
-            device: String, port: Int, requests: Int, doorbells: Int, completions: Int, wakes: Int, staged: Int,
-            promises: Int
+            device: String, port: Int, requests: Int, bytes: Int, completions: Int, wakes: Int, promises: Int,
+            registrations: Int
         ) {
             self.device = device
             self.port = port
             self.requests = requests
-            self.doorbells = doorbells
+            self.bytes = bytes
             self.completions = completions
             self.wakes = wakes
             self.promises = promises
-            self.staged = staged
+            self.registrations = registrations
         }
     }
 

@@ -129,6 +129,7 @@ final class MeshLoop: SocketLoop {
         recalls.removeAll { $0.due <= now }
         for recall in due { call(recall.node) }
         for link in connections {
+            if link.messages?.awaitsLateWrite == true { serveDevice(of: link) }
             link.messages?.flush()
             if link.messages?.isBroken == true { close(link) }
         }

@@ -50,6 +50,10 @@ package final class RDMADevice: Sendable {
             logger.warning("the RDMA device reports an event", metadata: ["device": "\(device)", "event": "\(name)"])
         case .brokenLink(let reason):
             logger.warning("an RDMA link has broken", metadata: ["device": "\(device)", "because": "\(reason)"])
+        case .pinFailure(let reason):
+            logger.warning(
+                "large values are copied, because their buffers cannot be registered for RDMA",
+                metadata: ["device": "\(device)", "because": "\(reason)"])
         }
     }
 
@@ -125,17 +129,17 @@ extension RDMAUse {
     {
         guard let choice = try configuration.chooseRDMAPort() else { return nil }
         if let error = VerbsLibrary.loadError { throw error }
-        if configuration.rdmaStandIn == nil { try checkLockLimit(for: configuration) }
+        if configuration.rdmaStandIn == nil { try checkLockLimit(for: configuration, pollers: own.pollers) }
         return RDMADevice(choice, own: own, settings: configuration.verbsSettings, logger: logger)
     }
 
-    /// Throws unless the process may lock all regions. It locks only their used parts, but reaching the limit later would break its links.
-    private static func checkLockLimit(for configuration: NodeConfiguration) throws(FabricError) {
-        let bytes = configuration.regionBytes * configuration.expecting
+    /// Throws unless the process may lock the rings of all peers, twice over: a connection is replaced before its rings are freed.
+    private static func checkLockLimit(for configuration: NodeConfiguration, pollers: Int) throws(FabricError) {
+        let bytes = 2 * VerbsMemory.lockedBytes(pollers: pollers) * max(1, configuration.expecting - 1)
         guard lockstep_memory_may_lock(bytes) != 0 else { return }
         throw FabricError(
             """
-            RDMA locks the rings that are in use, which may grow to \(bytes >> 20) MiB, and this process may lock less. Raise the \
+            RDMA locks up to \(bytes >> 20) MiB for the rings of this node's peers, and this process may lock less. Raise the \
             limit with `ulimit -l unlimited`, or with LimitMEMLOCK=infinity in the systemd unit.
             """, isConfiguration: true)
     }
@@ -147,7 +151,8 @@ extension NodeStatus.RDMA {
         guard let counts = device.counts else { return nil }
         let port = device.choice.port
         self.init(
-            device: port.device, port: port.number, requests: counts.requests, doorbells: counts.doorbells,
-            completions: counts.completions, wakes: counts.wakes, staged: counts.staged, promises: counts.promises)
+            device: port.device, port: port.number, requests: counts.requests, bytes: counts.bytes,
+            completions: counts.completions, wakes: counts.wakes, promises: counts.promises,
+            registrations: counts.registrations)
     }
 }

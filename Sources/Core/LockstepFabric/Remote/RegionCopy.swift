@@ -25,10 +25,10 @@ package final class RegionCopy: Sendable {
         region = Region(base: base, size: size)
     }
 
-    /// Creates memory of which a device will pin parts.
-    convenience init(pinnable size: Int) throws(FabricError) {
+    /// Creates memory whose parts may lie on different NUMA nodes, and of which a child process gets no copy.
+    convenience init(placeable size: Int) throws(FabricError) {
         try self.init(size: size)
-        let result = lockstep_memory_prepare_for_pinning(region.base, size)
+        let result = lockstep_memory_prepare_for_placing(region.base, size)
         guard result == 0 else {
             throw .system(
                 "Memory cannot be prepared for RDMA", -result, mend: "Allow this process the system call madvise.")

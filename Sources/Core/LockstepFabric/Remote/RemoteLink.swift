@@ -20,7 +20,7 @@ extension RemoteMemory {
 /// One channel's link to a peer whose memory is not shared: pushes are copied into the peer's copy of my region.
 ///
 /// A link keeps the guarantees of ``Fabric`` for one peer. All calls come from the thread that owns the channel. The
-/// link chooses how incoming data reaches the peer region: by hardware, by ``poll()``, or through the thread's ``FabricSockets``. Data that
+/// link chooses how incoming data reaches the peer region: by ``poll()``, or through the thread's ``FabricSockets``. Data that
 /// arrives after a waking ``flush(waking:)`` must wake the channel's thread, by a socket or by ``FabricWaker/wake()``.
 ///
 /// A broken link reports no error: pushes have no effect, nothing arrives any more, and the peer's silence decides.
@@ -49,10 +49,15 @@ package protocol RemoteLink: AnyObject {
 
     /// The cores that must be free beside the channel's thread for data to arrive without delay. All links share them.
     var coresToReceive: Int { get }
+
+    /// The channel for the blocks of large messages; nil if they must travel as pushes.
+    var blocks: (any BlockChannel)? { get }
 }
 
 extension RemoteLink {
     package func flushSoon() { flush(waking: true) }
 
     package var coresToReceive: Int { 0 }
+
+    package var blocks: (any BlockChannel)? { nil }
 }

@@ -1,14 +1,7 @@
-/// The unit in which a region is placed on NUMA nodes, and in which a device pins it.
-package enum Extent {
-    /// The size of an extent: enough for the part of a region that belongs to no group.
-    package static let size = 3 << 20
-
-    static func index(at offset: Int) -> Int { offset / size }
-
-    /// Returns the offsets of an extent, within a region of some size.
-    static func range(_ index: Int, within regionSize: Int) -> Range<Int> {
-        index * size..<min((index + 1) * size, regionSize)
-    }
+/// The unit in which a region is placed on NUMA nodes.
+enum Extent {
+    /// The size of a huge page.
+    static let size = 2 << 20
 
     /// Returns the end of the extent that has the byte before an offset.
     static func roundingUp(_ offset: Int) -> Int { (offset + size - 1) / size * size }

@@ -13,6 +13,8 @@ package final class SharedMemoryRegion: Sendable {
     package static let firstAllocation = SharedMemoryLayout.arenaOffset
     /// This node's number of pollers: a power of two up to ``PollerPartition/count``.
     package let pollers: Int
+    /// The NUMA node of each poller that has one.
+    private let homes: [Int: Int]
     /// The sockets of each thread, by the number of its channel.
     private let sockets = FabricChannel.all(pollers: PollerPartition.count).map { _ in LazySockets() }
     private let arena: Mutex<Arena>
@@ -28,10 +30,13 @@ package final class SharedMemoryRegion: Sendable {
     package var usedBytes: Int { arena.withLock { $0.usedBytes } }
 
     /// Makes a region of a fixed size. Memory is taken only as the arena is used.
-    package init(name: String, size: Int, pollers: Int = 1) throws(FabricError) {
+    ///
+    /// - Parameter homes: The NUMA node of each poller that has one, by the poller's index.
+    package init(name: String, size: Int, pollers: Int = 1, homes: [Int: Int] = [:]) throws(FabricError) {
         precondition(
             Self.isPollerCount(pollers), "a node has as many pollers as a power of two, up to PollerPartition.count")
         self.pollers = pollers
+        self.homes = homes
         arena = Mutex(Arena(size: size, start: SharedMemoryLayout.arenaOffset))
         var descriptor: Int32 = -1
         var base: UnsafeMutableRawPointer?
@@ -106,7 +111,7 @@ package final class SharedMemoryRegion: Sendable {
                     isConfiguration: true
                 )
             }
-            if let numaNode, !newExtents.isEmpty { try prefer(numaNode, for: newExtents) }
+            if let numaNode, !newExtents.isEmpty { try region.prefer(numaNode: numaNode, for: newExtents) }
             let backed = bytes.prefix(backing ?? bytes.count)
             try back(backed)
             arena = changed
@@ -116,15 +121,8 @@ package final class SharedMemoryRegion: Sendable {
         }
     }
 
-    private func prefer(_ numaNode: Int, for range: Range<Int>) throws(FabricError) {
-        let result = lockstep_numa_prefer(region.base + range.lowerBound, range.count, Int32(numaNode))
-        guard result == 0 else {
-            throw .system(
-                "Memory cannot be placed on NUMA node \(numaNode)", -result,
-                mend: "Allow this process the system call mbind, or set `pollers` to a count."
-            )
-        }
-    }
+    /// Returns the NUMA node of the thread that serves a channel; nil if the thread has none.
+    func numaNode(of channel: FabricChannel) -> Int? { channel.thread(pollers: pollers).poller.flatMap { homes[$0] } }
 
     /// The NUMA node in whose memory an offset lies, as the kernel says; nil if it does not say.
     package func numaNode(at offset: Int) -> Int? {

@@ -13,21 +13,16 @@ struct VerbsConnection: Sendable {
 
     let sender: End
     let receiver: End
-    /// Copies of the data of the sender's requests, one slot for each.
-    let slots: RegionCopy
-    let slotsKey: UInt32
-    private let slotsRegistration: VerbsHandle
-    private let receives: Int
     private let down = Fence()
 
-    /// - Parameters:
-    ///   - receives: The waking writes that arrive while this node does not poll. The peer's device holds further writes back.
-    ///   - extents: The memory that the peer may write.
+    /// The waking writes that arrive while this node does not poll. The peer's device holds further writes back, and retries after 0.64 ms.
+    static let receives = 256
+
+    /// - Parameter domain: The domain of the memory that the peer may write.
     init(
-        receives: Int, announcedAt completionChannel: VerbsHandle, on port: VerbsPort, limits: lockstep_verbs_port,
-        receivingIn extents: PinnedExtents
+        announcedAt completionChannel: VerbsHandle, on port: VerbsPort, limits: lockstep_verbs_port,
+        receivingIn domain: VerbsHandle
     ) throws(FabricError) {
-        self.receives = receives
         let settings = port.settings
         guard settings.queueDepth <= limits.queue_depth_max, settings.queueDepth <= limits.completions_max else {
             throw FabricError(
@@ -42,28 +37,17 @@ struct VerbsConnection: Sendable {
         var request = lockstep_verbs_queue_pair()
         request.sends = UInt32(settings.queueDepth)
         request.inline_bytes = UInt32(settings.inlineBytes)
-        let sending = try VerbsHandle.queuePair(&request, in: port.ownExtents.domain, completions: sent)
+        let sending = try VerbsHandle.queuePair(&request, in: port.domain, completions: sent)
         sender = End(
             queuePair: sending, completions: sent, number: request.number, inlineBytes: Int(request.inline_bytes)
         )
 
-        let received = try VerbsHandle.completions(
-            receives, on: port.device, announcedAt: completionChannel
-        )
+        let received = try VerbsHandle.completions(Self.receives, on: port.device, announcedAt: completionChannel)
         request = lockstep_verbs_queue_pair()
         request.sends = 1
-        request.receives = UInt32(receives)
-        let receiving = try VerbsHandle.queuePair(
-            &request, in: extents.domain, completions: received, retaining: extents)
+        request.receives = UInt32(Self.receives)
+        let receiving = try VerbsHandle.queuePair(&request, in: domain, completions: received)
         receiver = End(queuePair: receiving, completions: received, number: request.number, inlineBytes: 0)
-
-        let slotsSize = max(settings.queueDepth * VerbsSender.slotBytes, SharedMemoryLayout.arenaOffset)
-        slots = try RegionCopy(pinnable: slotsSize)
-        let registered = try VerbsHandle.memory(
-            slots.region.bytes(0..<slotsSize), of: slots, in: port.ownExtents.domain, isWritable: false
-        )
-        slotsRegistration = registered.handle
-        slotsKey = registered.keys.local
     }
 
     /// Connects both queue pairs with those of the peer's connection at an index.
@@ -73,7 +57,7 @@ struct VerbsConnection: Sendable {
     ) throws(FabricError) {
         try Self.connect(sender, from: choice, by: path, peer.receivers[index], firstPacket)
         try Self.connect(receiver, from: choice, by: path, peer.senders[index], peer.firstPacket)
-        let result = lockstep_verbs_receive(receiver.queuePair.pointer, UInt32(receives))
+        let result = lockstep_verbs_receive(receiver.queuePair.pointer, UInt32(Self.receives))
         guard result == 0 else {
             throw .system("The RDMA device refuses receive requests", -result, mend: "Use another port.")
         }
@@ -97,8 +81,8 @@ struct VerbsConnection: Sendable {
     /// Lets the completion channel announce the next waking write. Returns false if the device refuses that.
     func arm() -> Bool { lockstep_verbs_arm(receiver.completions.pointer) == 0 }
 
-    /// Takes the waking writes that have come, and makes room for more. Returns true if there were any.
-    func takeWakes() -> Bool {
+    /// Takes the waking writes that have come, and makes room for more. Returns their number.
+    func takeWakes() -> Int {
         let total = withUnsafeTemporaryAllocation(of: lockstep_verbs_completion.self, capacity: 16) { completed in
             var total: Int32 = 0
             var count: Int32
@@ -110,19 +94,14 @@ struct VerbsConnection: Sendable {
         }
         // A fenced queue pair would complete each new request at once.
         if total > 0, isUp { _ = lockstep_verbs_receive(receiver.queuePair.pointer, UInt32(total)) }
-        return total > 0
+        return Int(total)
     }
 
-    /// Writes zeros, whose completion shows that the path works.
-    func probe(_ target: VerbsTarget, at offset: Int, byteCount: Int) throws(FabricError) {
-        var write = lockstep_verbs_write()
-        write.source = UInt64(UInt(bitPattern: slots.region.base))
-        write.source_key = slotsKey
-        write.length = UInt32(byteCount)
-        write.destination = target.address + UInt64(offset)
-        write.destination_key = target.key
+    /// Writes registered bytes, whose completion shows that the path works.
+    func probe(with bytes: UnsafeRawBufferPointer, key: UInt32, to target: RemoteAddress) throws(FabricError) {
+        var write = lockstep_verbs_write(bytes, key: key, to: target)
         write.flags = LOCKSTEP_VERBS_SIGNALLED.rawValue
-        let result = lockstep_verbs_post(sender.queuePair.pointer, &write, 1)
+        let result = lockstep_verbs_post(sender.queuePair.pointer, &write)
         guard result == 0 else {
             throw .system("The RDMA device refuses writes", -result, mend: "Use another port.")
         }

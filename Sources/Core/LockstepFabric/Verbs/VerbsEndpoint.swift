@@ -4,9 +4,9 @@ import CLockstep
 /// that they know the cluster's key. All numbers are little-endian.
 package struct VerbsEndpoint: Sendable, Equatable {
     /// Raised whenever the meaning of any byte changes.
-    private static let version: UInt64 = 3
+    private static let version: UInt64 = 4
     /// The number of words before those of the queue pairs.
-    private static let headWords = 12
+    private static let headWords = 11
     /// The sizes of a full packet that verbs know, in bytes.
     private static let packetSizes: Set<UInt64> = [256, 512, 1024, 2048, 4096]
 
@@ -20,23 +20,21 @@ package struct VerbsEndpoint: Sendable, Equatable {
     var partitionKey: UInt16
     /// True if packets from and to the port need a global route header.
     var needsGlobalHeader: Bool
-    /// The address of the peer's copy of this node's region, and the key to write the words behind it.
-    var peerRegionAddress: UInt64
-    var peerRegionSize: UInt64
-    var peerRegionKey: UInt32
-    /// The key to write the first extent of that copy.
-    var firstExtentKey: UInt32
+    /// The location of the rings into which the other node writes its streams.
+    var inboxes: RemoteAddress
+    /// A random number for the tags of the frames in those rings. Its highest bit is set, so that no tag is 0.
+    var secret: UInt64
     /// The number of the first packet on each connection.
     var firstPacket: UInt32
-    /// The queue pairs of each channel, by its number, and last those of the messages.
+    /// The queue pairs of each channel, by its number, then those of the messages and of the blocks.
     var senders: [UInt32]
     var receivers: [UInt32]
 
     /// The bytes to send.
     package var bytes: [UInt8] {
-        var words = [Self.version, isEthernet ? 1 : 0, UInt64(lid), UInt64(mtu), peerRegionAddress, peerRegionSize]
-        words += [UInt64(peerRegionKey), UInt64(firstPacket), UInt64(packetBytes), UInt64(partitionKey)]
-        words += [needsGlobalHeader ? 1 : 0, UInt64(firstExtentKey)]
+        var words = [Self.version, isEthernet ? 1 : 0, UInt64(lid), UInt64(mtu), inboxes.address, secret]
+        words += [UInt64(inboxes.key), UInt64(firstPacket), UInt64(packetBytes), UInt64(partitionKey)]
+        words += [needsGlobalHeader ? 1 : 0]
         words += (senders + receivers).map { UInt64($0) }
         return words.flatMap { word in (0..<8).map { UInt8(truncatingIfNeeded: word >> ($0 * 8)) } } + gid
     }
@@ -45,7 +43,7 @@ package struct VerbsEndpoint: Sendable, Equatable {
     package init(_ bytes: [UInt8]) throws(FabricError) {
         let channels = (bytes.count - 16 - Self.headWords * 8) / 16
         let count = Self.headWords + 2 * channels
-        guard bytes.count == count * 8 + 16, (2...PollerPartition.count + 2).contains(channels) else {
+        guard bytes.count == count * 8 + 16, (2...PollerPartition.count + 3).contains(channels) else {
             throw FabricError(
                 "A peer sent \(bytes.count) bytes for its RDMA address. Run one release on all nodes.")
         }
@@ -57,19 +55,17 @@ package struct VerbsEndpoint: Sendable, Equatable {
         }
         guard words[1] <= 1, words[2] <= UInt16.max, Self.packetSizes.contains(words[3]),
             Self.packetSizes.contains(words[8]), words[9] <= UInt16.max, words[10] <= 1,
-            words[4] <= UInt64.max - words[5], words[6...].allSatisfy({ $0 <= UInt32.max })
+            words[6...].allSatisfy({ $0 <= UInt32.max })
         else { throw FabricError("A peer sent an invalid RDMA address. Run one release on all nodes.") }
         isEthernet = words[1] == 1
         lid = UInt16(words[2])
         mtu = UInt32(words[3])
-        peerRegionAddress = words[4]
-        peerRegionSize = words[5]
-        peerRegionKey = UInt32(words[6])
+        inboxes = RemoteAddress(address: words[4], key: UInt32(words[6]))
+        secret = words[5]
         firstPacket = UInt32(words[7])
         packetBytes = UInt32(words[8])
         partitionKey = UInt16(words[9])
         needsGlobalHeader = words[10] == 1
-        firstExtentKey = UInt32(words[11])
         let numbers = words[Self.headWords...].map { UInt32($0) }
         senders = Array(numbers.prefix(channels))
         receivers = Array(numbers.suffix(channels))
@@ -77,8 +73,7 @@ package struct VerbsEndpoint: Sendable, Equatable {
     }
 
     init(
-        of source: VerbsSource, _ settings: VerbsSettings, peerRegion: Region, key: UInt32, firstExtentKey: UInt32,
-        packetBytesMax: UInt32,
+        of source: VerbsSource, _ settings: VerbsSettings, inboxes: RemoteAddress, packetBytesMax: UInt32,
         connections: [VerbsConnection]
     ) {
         isEthernet = source.attributes.is_ethernet != 0
@@ -89,10 +84,8 @@ package struct VerbsEndpoint: Sendable, Equatable {
         partitionKey = source.choice.partition.key
         // The traffic class is a field of that header.
         needsGlobalHeader = isEthernet || source.attributes.needs_global_header != 0 || settings.trafficClass != nil
-        peerRegionAddress = UInt64(UInt(bitPattern: peerRegion.base))
-        peerRegionSize = UInt64(peerRegion.size)
-        peerRegionKey = key
-        self.firstExtentKey = firstExtentKey
+        self.inboxes = inboxes
+        secret = .random(in: 1 << 63 ... .max)
         firstPacket = .random(in: 0..<1 << 24)
         senders = connections.map(\.sender.number)
         receivers = connections.map(\.receiver.number)

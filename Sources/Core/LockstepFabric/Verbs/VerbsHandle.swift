@@ -54,9 +54,26 @@ extension VerbsHandle {
         )
     }
 
-    /// Memory that the device may read or, if `isWritable`, peers may write. `owner` keeps it mapped.
+    /// The use of registered memory. The device may read it in any case.
+    enum Access {
+        case reading
+        /// Peers may write the memory, and the host sees their writes in the order in which they have reached the device.
+        case orderedWrites
+        /// Peers may write the memory, and only a completion says that a write is there. Some hosts reach their full rate only so.
+        case unorderedWrites
+
+        fileprivate var value: lockstep_verbs_access {
+            switch self {
+            case .reading: LOCKSTEP_VERBS_READING
+            case .orderedWrites: LOCKSTEP_VERBS_ORDERED_WRITES
+            case .unorderedWrites: LOCKSTEP_VERBS_UNORDERED_WRITES
+            }
+        }
+    }
+
+    /// Registered memory. `owner` keeps it mapped.
     static func memory(
-        _ bytes: UnsafeMutableRawBufferPointer, of owner: AnyObject, in domain: VerbsHandle, isWritable: Bool
+        _ bytes: UnsafeMutableRawBufferPointer, of owner: AnyObject, in domain: VerbsHandle, for access: Access
     ) throws(FabricError) -> (handle: VerbsHandle, keys: lockstep_verbs_keys) {
         var keys = lockstep_verbs_keys()
         let handle = try made(
@@ -64,7 +81,7 @@ extension VerbsHandle {
             mend: "Raise the limit on locked memory (`ulimit -l unlimited`), or free memory.",
             of: [domain, owner], free: { lockstep_verbs_deregister($0) },
             by: {
-                lockstep_verbs_register(domain.pointer, bytes.baseAddress, bytes.count, isWritable ? 1 : 0, &$0, &keys)
+                lockstep_verbs_register(domain.pointer, bytes.baseAddress, bytes.count, access.value, &$0, &keys)
             }
         )
         return (handle, keys)
@@ -102,17 +119,16 @@ extension VerbsHandle {
     }
 
     /// A queue pair whose requests end in `completions`. `request` holds the requested limits, and on return the
-    /// granted ones. `owner` lives at least as long as the queue pair.
+    /// granted ones.
     static func queuePair(
-        _ request: inout lockstep_verbs_queue_pair, in domain: VerbsHandle, completions: VerbsHandle,
-        retaining owner: AnyObject? = nil
+        _ request: inout lockstep_verbs_queue_pair, in domain: VerbsHandle, completions: VerbsHandle
     ) throws(FabricError) -> VerbsHandle {
         var given = request
         defer { request = given }
         return try made(
             "The RDMA device cannot create a queue pair of \(given.sends) writes",
             mend: "Other programs may have used up its resources.",
-            of: owner.map { [domain, completions, $0] } ?? [domain, completions],
+            of: [domain, completions],
             free: { lockstep_verbs_free_queue_pair($0) },
             by: {
                 let result = lockstep_verbs_queue_pair(domain.pointer, completions.pointer, &given)

@@ -1,141 +1,134 @@
-import CLockstep
-
 /// One channel's link to a peer, over an RDMA device.
 ///
-/// The peer asks for each further extent of its region before it writes there. This link's thread then pins the extent, and answers with its
-/// key. So only the extents in use are locked, and each lies on the NUMA node of the thread that polls it.
+/// All pushes before a flush travel in one write of a ``VerbsStream``, and the peer's thread stores them in its peer region when it polls. Each
+/// push begins with a word that has its number of words in the lower 24 bits, and its offset in words above them. A word without a number of words
+/// announces the word of the ``ParkPromise``.
 final class VerbsLink: RemoteLink {
-    /// A thread that polls gets one waking write at a time.
-    static let receives = 8
+    private static let countBits: UInt64 = 24
+    private static let pushBytesMax = 1 << 26
+    private static let promiseMark: UInt64 = 0
+
+    /// The meaning of the next word that arrives.
+    private enum Expected {
+        case head
+        case promise
+        /// The words of a push, which go to these offsets.
+        case words(Range<Int>)
+        /// The link has closed, or the peer has sent what no correct node sends.
+        case nothing
+    }
 
     private let memory: VerbsMemory
     private let connection: VerbsConnection
+    private let stream: VerbsStream
     private let own: Region
-    private var ownKeys = ExtentKeys()
-    private let sender: VerbsSender
-    /// True if the device may read long writes later: bytes of rings do not change before the peer has them. Rows of the
-    /// membership do.
-    private let mayReadLater: Bool
+    private let peerRegion: Region
+    private let verbsBlocks: VerbsBlocks?
     private var promise = ParkPromise()
-    private var lastWord: UInt64 = 0
-    private var lastRequest: UInt64 = 0
-    /// The offsets of the peer's words on this node, and of this node's words on the peer.
-    private let words: VerbsWords
+    private var expected = Expected.head
+    private var owesEcho = false
 
-    init(_ channel: FabricChannel, to memory: VerbsMemory, at target: VerbsTarget) {
+    init(_ channel: FabricChannel, to memory: VerbsMemory) {
         self.memory = memory
-        let port = memory.port
-        own = port.own.region
+        own = memory.port.own.region
+        peerRegion = memory.copy.region
         connection = memory.connections[channel.number]
-        words = VerbsWords(of: channel, behind: own.size)
-        sender = VerbsSender(connection, to: target, words, of: memory)
-        mayReadLater = channel != .membership
+        stream = VerbsStream(channel.number, of: memory)
+        verbsBlocks = channel == .polling ? VerbsBlocks(memory) : nil
     }
 
     deinit { close() }
 
+    var blocks: (any BlockChannel)? { verbsBlocks }
+
     func push(_ range: Range<Int>) {
-        precondition(range.upperBound <= own.size, "a push must lie within the region")
-        if promise.push() { addWord() }
+        precondition((range.lowerBound | range.count) & 7 == 0, "a push must be of whole words")
+        if promise.push() { writePromise() }
         var rest = range
         while !rest.isEmpty {
-            let extent = Extent.index(at: rest.lowerBound)
-            let piece = rest.clamped(to: Extent.range(extent, within: own.size))
-            push(piece, inExtent: extent)
-            rest = piece.upperBound..<rest.upperBound
+            let part = rest.prefix(Self.pushBytesMax)
+            stream.write(UInt64(part.lowerBound / 8) << Self.countBits | UInt64(part.count / 8))
+            stream.write(own.peerRegion.bytes(part))
+            rest = part.upperBound..<rest.upperBound
         }
     }
 
-    private func push(_ range: Range<Int>, inExtent extent: Int) {
-        if mayReadLater, range.count > VerbsSender.slotBytes {
-            do throws(FabricError) {
-                sender.add(own.bytes(range), key: try ownKey(ofExtent: extent), to: range.lowerBound)
-            } catch {
-                sender.giveUp(because: error.description)
-            }
-            return
-        }
-        for start in stride(from: range.lowerBound, to: range.upperBound, by: VerbsSender.slotBytes) {
-            let end = min(start + VerbsSender.slotBytes, range.upperBound)
-            sender.add(copyOf: UnsafeRawBufferPointer(own.bytes(start..<end)), to: start)
-        }
-    }
-
-    private func ownKey(ofExtent extent: Int) throws(FabricError) -> UInt32 {
-        if let key = ownKeys[extent] { return key }
-        let key = try memory.port.ownExtents.keys(ofExtent: extent).local
-        ownKeys[extent] = key
-        return key
-    }
-
-    func flush(waking isWaking: Bool) {
-        sender.post(waking: isWaking && promise.takeWake())
-    }
+    func flush(waking isWaking: Bool) { stream.flush(waking: isWaking && promise.takeWake()) }
 
     func poll() {
-        answerRequest()
-        if sender.hasBacklog { sender.post() }
-        let word = memory.memory.peerRegion.loadAcquiring(words.promise)
-        guard word != lastWord else { return }
-        lastWord = word
-        _ = takeWakes()
-        guard promise.take(word) else { return }
-        addWord()
-        sender.post()
+        // A connection that is down may still hold the peer's last words.
+        if case .nothing = expected { return }
+        do {
+            try stream.receive(take)
+        } catch {
+            expected = .nothing
+            stream.queue.giveUp(because: error.description)
+        }
+        if exchange(&owesEcho, with: false) { announce() }
+        if stream.hasUnsent { stream.flush() }
+        verbsBlocks?.poll()
     }
 
-    private func answerRequest() {
-        let request = memory.memory.peerRegion.loadAcquiring(words.request)
-        guard request != lastRequest else { return }
-        lastRequest = request
-        // Each request is a wake-up, and a thread that never parks takes those nowhere else.
-        _ = takeWakes()
-        do throws(FabricError) {
-            sender.grant(request, key: try memory.extents.keys(ofExtent: Int(clamping: request) - 1).remote)
-        } catch {
-            sender.giveUp(because: error.description)
+    /// Stores the pushes of one frame, which may begin and end within a push.
+    private func take(_ payload: UnsafeRawBufferPointer) throws(FabricError) {
+        var rest = payload[...]
+        while !rest.isEmpty {
+            var count = 8
+            switch expected {
+            case .head:
+                expected = try expectation(after: rest.load(as: UInt64.self))
+            case .promise:
+                if promise.take(rest.load(as: UInt64.self)) { owesEcho = true }
+                expected = .head
+            case .words(let range):
+                count = min(range.count, rest.count)
+                peerRegion.storeWords(UnsafeRawBufferPointer(rebasing: rest.prefix(count)), at: range.lowerBound)
+                expected = count == range.count ? .head : .words(range.dropFirst(count))
+            case .nothing:
+                preconditionFailure("a link that has ended takes no frame")
+            }
+            rest = rest.dropFirst(count)
         }
+    }
+
+    private func expectation(after head: UInt64) throws(FabricError) -> Expected {
+        guard head != Self.promiseMark else { return .promise }
+        let start = Int(head >> Self.countBits) * 8
+        let count = Int(head & (1 << Self.countBits - 1)) * 8
+        guard count > 0, start + count <= peerRegion.size else {
+            throw FabricError("A peer wants to write beyond its region. Run one release on all nodes.")
+        }
+        return .words(start..<start + count)
     }
 
     func prepareToPark() -> Bool {
-        sender.look()
-        if sender.hasBacklog { sender.post() }
-        // A peer that is gone echoes nothing.
-        guard !sender.isBroken, memory.isOpen else { return true }
-        _ = takeWakes()
+        stream.queue.takeCompletions()
+        // A peer that is gone echoes nothing, and a device that refuses requests receives nothing either.
+        guard memory.isOpen, stream.arm() else { return true }
         poll()
-        if promise.park() {
-            addWord()
-            sender.post()
-        }
-        // A device that refuses requests receives nothing either.
-        guard connection.arm() else { return true }
-        // Messages from before the queue was armed are not announced.
-        guard !takeWakes() else { return false }
-        poll()
-        return promise.maySleep && !sender.hasBacklog
+        if stream.takeWoken() { promise.noteWake() }
+        if promise.park() { announce() }
+        let areBlocksReady = verbsBlocks?.prepareToPark() ?? true
+        return promise.maySleep && !stream.hasUnsent && !stream.awaitsLateWrite && areBlocksReady
     }
 
     func close() {
-        guard connection.isUp else { return }
         // A peer that is gone takes nothing any more.
-        if memory.isOpen {
-            addWord(isLast: true)
-            sender.drain()
-        }
+        if memory.isOpen { stream.drain() }
+        expected = .nothing
         connection.fence()
+        verbsBlocks?.fence()
     }
 
-    /// Queues the word of the park promise, after all earlier pushes.
-    private func addWord(isLast: Bool = false) {
-        memory.port.counters.add(promises: 1)
-        withUnsafeBytes(of: promise.word) { sender.add(copyOf: $0, to: words.promise, isLast: isLast) }
+    /// Sends the word of the park promise, after all earlier pushes.
+    private func announce() {
+        memory.port.counters.addPromise()
+        writePromise()
+        stream.flush()
     }
 
-    /// Takes the wake-ups that have come, and makes room for more. True if there were any.
-    private func takeWakes() -> Bool {
-        guard connection.takeWakes() else { return false }
-        promise.noteWake()
-        return true
+    private func writePromise() {
+        stream.write(Self.promiseMark)
+        stream.write(promise.word)
     }
 }

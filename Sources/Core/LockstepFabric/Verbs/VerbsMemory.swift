@@ -1,73 +1,60 @@
 import CLockstep
 import Synchronization
 
-/// The memory of a peer, into which only its own queue pairs write.
+/// The copy of a peer's region, and the connections over which the peer's pushes, messages and blocks arrive.
 package final class VerbsMemory: RemoteMemory {
-    package let peerRegion: PeerRegion
     package let pollers: Int
     /// The data that the peer needs for connecting.
     package let endpoint: VerbsEndpoint
     let port: VerbsPort
     let source: VerbsSource
-    /// The peer region and, behind it, the ``VerbsWords`` of each connection, room for probes, and the ring of the peer's messages.
-    let memory: RegionCopy
-    /// The extents of the peer region that the peer has asked for.
-    let extents: PinnedExtents
-    private let tailRegistration: VerbsHandle
-    /// The connection of each channel, and last that of the ``VerbsMessages``.
+    /// The peer region. No device writes it: each link's thread stores there what it receives, so its pages lie near that thread.
+    let copy: RegionCopy
+    /// The rings of each ``VerbsStream``, in the order of the connections. Only this peer can write the inboxes.
+    let inboxes: PinnedMemory
+    let outboxes: PinnedMemory
+    /// The connection of each channel, then that of the ``VerbsMessages``, and last that of the ``VerbsBlocks``.
     let connections: [VerbsConnection]
     let messageChannel: (handle: VerbsHandle, descriptor: Int32)
-    /// The copy of the peer's ring from which the device reads this node's messages.
-    let outbox: RegionCopy
-    let outboxKey: UInt32
-    private let outboxRegistration: VerbsHandle
-    private let agreement = Mutex<(target: VerbsTarget, packetSize: VerbsPacketSize)?>(nil)
+    private let agreement = Mutex<(peer: VerbsEndpoint, packetSize: VerbsPacketSize)?>(nil)
     private let isClosed = Atomic<Bool>(false)
 
-    /// The bytes after the peer region.
-    private static let tailSize = VerbsWords.sizeOfAll + VerbsProbe.byteCount + VerbsMessages.ringSize
+    /// Returns the bytes that a node locks for each peer, given the larger of their numbers of pollers.
+    package static func lockedBytes(pollers: Int) -> Int {
+        2 * VerbsStream.ringBytes * (FabricChannel.all(pollers: pollers).count + 1)
+    }
 
     /// Creates the peer region and the queue pairs for a peer. The call blocks while the device makes them.
     ///
     /// - Parameters:
-    ///   - size: The size of the peer's region, and of this node's.
+    ///   - size: The size of the peer's region.
     ///   - pollers: The peer's number of pollers.
     ///   - packetBytesMax: A limit for the size of packets, beside that of the port.
     package init(on port: VerbsPort, size: Int, pollers: Int = 1, packetBytesMax: UInt32 = .max) throws(FabricError) {
         self.port = port
         self.pollers = pollers
         source = try VerbsSource(port.choice.renewed(with: port.settings), on: port.device)
-        memory = try RegionCopy(pinnable: size + Self.tailSize)
-        extents = try PinnedExtents(
-            of: Region(base: memory.region.base, size: size), owner: memory, isWritable: true, on: port.device,
-            monitor: port.monitor)
-        let tail = try VerbsHandle.memory(
-            memory.region.bytes(size..<memory.region.size), of: memory, in: extents.domain, isWritable: true)
-        tailRegistration = tail.handle
-        peerRegion = PeerRegion(base: UnsafeRawPointer(memory.region.base), size: size)
-        outbox = try RegionCopy(pinnable: VerbsMessages.ringSize)
-        let registered = try VerbsHandle.memory(
-            outbox.region.bytes(0..<outbox.region.size), of: outbox, in: port.ownExtents.domain, isWritable: false)
-        outboxRegistration = registered.handle
-        outboxKey = registered.keys.local
+        copy = try RegionCopy(placeable: size)
+        let channels = FabricChannel.all(pollers: max(pollers, port.own.pollers))
+        let homes = channels.map(port.own.numaNode(of:)) + [nil]
+        let domain = try VerbsHandle.domain(on: port.device)
+        inboxes = try PinnedMemory(partBytes: VerbsStream.ringBytes, on: homes, in: domain, isWritable: true)
+        outboxes = try PinnedMemory(partBytes: VerbsStream.ringBytes, on: homes, in: port.domain, isWritable: false)
         messageChannel = try VerbsHandle.channel(on: port.device)
-        let ofLinks = FabricChannel.all(pollers: max(pollers, port.own.pollers)).map {
-            (VerbsLink.receives, port.completionChannel(of: $0))
-        }
+        let ofStreams = (channels.map(port.completionChannel(of:)) + [messageChannel.handle]).map { ($0, domain) }
         var connections: [VerbsConnection] = []
-        for (receives, channel) in ofLinks + [(VerbsMessages.receives, messageChannel.handle)] {
+        for (channel, domain) in ofStreams + [(port.completionChannel(of: .polling), port.domain)] {
             connections.append(
-                try VerbsConnection(
-                    receives: receives, announcedAt: channel, on: port, limits: source.attributes, receivingIn: extents)
-            )
+                try VerbsConnection(announcedAt: channel, on: port, limits: source.attributes, receivingIn: domain))
         }
         self.connections = connections
         endpoint = VerbsEndpoint(
-            of: source, port.settings, peerRegion: memory.region, key: tail.keys.remote,
-            firstExtentKey: try extents.keys(ofExtent: 0).remote, packetBytesMax: packetBytesMax,
-            connections: connections)
+            of: source, port.settings, inboxes: inboxes.target, packetBytesMax: packetBytesMax, connections: connections
+        )
         port.monitor.watch(self)
     }
+
+    package var peerRegion: PeerRegion { copy.peerRegion }
 
     /// Connects to a peer that has made an offer, and returns the answer for the peer's ``connect(to:)``.
     ///
@@ -94,15 +81,6 @@ package final class VerbsMemory: RemoteMemory {
             throw FabricError(
                 "RDMA cannot connect a node with RoCE to a node with InfiniBand. Use the fabric `.tcp()`.")
         }
-        guard peer.peerRegionSize == UInt64(port.own.region.size + Self.tailSize) else {
-            throw FabricError(
-                """
-                A peer has room for a region of \(Int(clamping: peer.peerRegionSize) - Self.tailSize) bytes, and this node's has \
-                \(port.own.region.size). Give all nodes the same `regionBytes`.
-                """,
-                isConfiguration: true
-            )
-        }
         guard peer.senders.count == connections.count else {
             throw FabricError(
                 """
@@ -119,26 +97,21 @@ package final class VerbsMemory: RemoteMemory {
         for (index, connection) in connections.enumerated() {
             try connection.connect(at: index, from: source.choice, to: peer, by: path, firstPacket: own.firstPacket)
         }
-        let target = VerbsTarget(
-            address: peer.peerRegionAddress, key: peer.peerRegionKey, firstExtentKey: peer.firstExtentKey)
         let packetSize = VerbsPacketSize(bytes: path.mtu, portBytes: min(own.mtu, peer.mtu))
-        agreement.withLock { $0 = (target, packetSize) }
+        agreement.withLock { $0 = (peer, packetSize) }
     }
 
-    private var agreed: (target: VerbsTarget, packetSize: VerbsPacketSize) {
+    private var agreed: (peer: VerbsEndpoint, packetSize: VerbsPacketSize) {
         guard let agreed = agreement.withLock({ $0 }) else { preconditionFailure("a peer must be connected first") }
         return agreed
     }
 
-    var target: VerbsTarget { agreed.target }
+    var peerEndpoint: VerbsEndpoint { agreed.peer }
 
-    /// The offset in the peer's memory at which probes write.
-    var probeOffset: Int { port.own.region.size + VerbsWords.sizeOfAll }
+    /// The index of the connection and of the rings of the ``VerbsMessages``. It is that of the last stream.
+    var messageNumber: Int { connections.count - 2 }
 
-    /// The offset of the ring of messages, in this memory and in the peer's.
-    var inboxOffset: Int { probeOffset + VerbsProbe.byteCount }
-
-    var messageConnection: VerbsConnection { connections[connections.count - 1] }
+    var blockConnection: VerbsConnection { connections[connections.count - 1] }
 
     /// The size of packets to a connected peer.
     package var packetSize: VerbsPacketSize { agreed.packetSize }
@@ -148,7 +121,7 @@ package final class VerbsMemory: RemoteMemory {
 
     package func open(_ channel: FabricChannel, from own: SharedMemoryRegion) -> any RemoteLink {
         precondition(own === port.own, "a link must push the region that its port was opened with")
-        return VerbsLink(channel, to: self, at: target)
+        return VerbsLink(channel, to: self)
     }
 
     package var isOpen: Bool { !isClosed.load(ordering: .relaxed) && connections.allSatisfy(\.isUp) }
@@ -163,13 +136,4 @@ package final class VerbsMemory: RemoteMemory {
     }
 
     deinit { fence() }
-}
-
-/// The location of a peer's copy of this node's region.
-struct VerbsTarget: Sendable {
-    let address: UInt64
-    /// The key of the bytes behind the copy. Each extent of the copy has a key of its own.
-    let key: UInt32
-    /// The first extent has the doorbells and the membership's rows, so it is pinned from the start.
-    let firstExtentKey: UInt32
 }

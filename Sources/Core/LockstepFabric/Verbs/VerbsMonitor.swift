@@ -9,10 +9,31 @@ package final class VerbsMonitor: Sendable {
     package enum Report: Sendable {
         case deviceEvent(name: String)
         case brokenLink(reason: String)
+        /// A buffer could not be registered, so that its large message is copied.
+        case pinFailure(reason: String)
     }
 
     private struct Watched {
         weak var memory: VerbsMemory?
+    }
+
+    /// Hands a registration to the monitor's thread with its last reference.
+    private final class Releaser: Sendable {
+        private let monitor: VerbsMonitor
+        private let registration: Mutex<VerbsHandle?>
+
+        init(_ registration: VerbsHandle, _ monitor: VerbsMonitor) {
+            self.registration = Mutex(registration)
+            self.monitor = monitor
+        }
+
+        deinit {
+            // The handle moves under the lock, so that this thread keeps no reference. After the monitor's end, this thread releases it.
+            monitor.released.withLock { released in
+                if let handle = registration.withLock({ $0.take() }) { released?.append(handle) }
+            }
+            lockstep_event_raise(monitor.news)
+        }
     }
 
     private let choice: RDMAChoice
@@ -25,6 +46,7 @@ package final class VerbsMonitor: Sendable {
     private let released = Mutex<[VerbsHandle]?>([])
     private let watched = Mutex<[Watched]>([])
     private let isFailed = Atomic(false)
+    private let hasReportedPinFailure = Atomic(false)
 
     init(
         _ choice: RDMAChoice, on device: VerbsHandle, report: @escaping @Sendable (Report) -> Void
@@ -47,15 +69,12 @@ package final class VerbsMonitor: Sendable {
 
     deinit { close(news) }
 
-    /// Lets the monitor's thread drop the last references to some registrations. After ``end()`` the caller drops them.
-    ///
-    /// - Parameter take: Gives the registrations up. It runs under a lock, so that the caller keeps no reference.
-    func release(_ take: () -> [VerbsHandle]) {
-        released.withLock { released in
-            let registrations = take()
-            released? += registrations
-        }
-        lockstep_event_raise(news)
+    /// Returns an object that keeps a registration. Unpinning a large buffer takes longer than a poller may pause, so the monitor's thread does it.
+    func releasingOnOwnThread(_ registration: VerbsHandle) -> any AnyObject & Sendable { Releaser(registration, self) }
+
+    /// Reports only the first failure, because every later large message would meet the same limit.
+    func reportOnce(pinFailure reason: String) {
+        if !hasReportedPinFailure.exchange(true, ordering: .relaxed) { report(.pinFailure(reason: reason)) }
     }
 
     /// Makes a current or later call of ``serve()`` return.

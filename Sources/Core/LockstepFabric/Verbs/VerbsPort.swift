@@ -1,15 +1,15 @@
 import CLockstep
 
-/// An opened port of an RDMA device, with the memory that this node pushes from.
+/// An opened port of an RDMA device.
 ///
-/// Queue pairs that send are in one protection domain, with the node's own region, of which each extent is thus registered once. Queue
-/// pairs that receive are in a separate domain for each peer, with its peer region and nothing else, so only that peer can write it.
+/// The port's protection domain has the queue pairs that send, the outboxes, and the buffers of large messages. The queue pairs that receive
+/// a peer's streams are in a separate domain with that peer's inboxes and nothing else, so only that peer can write them.
 package final class VerbsPort: Sendable {
     package let choice: RDMAChoice
     let settings: VerbsSettings
     let own: SharedMemoryRegion
     let device: VerbsHandle
-    let ownExtents: PinnedExtents
+    let domain: VerbsHandle
     /// The completion channel of each thread, by the number of its channel.
     private let completionChannels: [VerbsCompletionChannel]
     package let monitor: VerbsMonitor
@@ -35,7 +35,7 @@ package final class VerbsPort: Sendable {
         // A port that cannot be queried is refused before a peer waits for it.
         _ = try VerbsSource(choice, on: device)
         monitor = try VerbsMonitor(choice, on: device, report: report)
-        ownExtents = try PinnedExtents(of: own.region, owner: own, isWritable: false, on: device, monitor: monitor)
+        domain = try VerbsHandle.domain(on: device)
         var completionChannels: [VerbsCompletionChannel] = []
         for thread in FabricChannel.all(pollers: own.pollers) {
             let sockets = try own.sockets(of: thread) { () throws(FabricError) in

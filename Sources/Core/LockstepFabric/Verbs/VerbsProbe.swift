@@ -1,6 +1,6 @@
 import CLockstep
 
-/// A test of the path to a peer, in one direction. Each channel writes one word, and then several full packets.
+/// A test of the path to a peer, in one direction. Each stream writes one word, and then several full packets.
 ///
 /// A switch may carry less than both ports. The word then arrives and the full packets do not, which tells a path with a
 /// small MTU from a dead path.
@@ -13,7 +13,7 @@ package struct VerbsProbe {
     }
 
     /// The size of the long write: four of the largest packets.
-    static let byteCount = 4 * 4096
+    private static let byteCount = 4 * 4096
     private static let writeSizes = [8, byteCount]
     /// The time limit, which leaves room for a retransmission by an adapter that waits half a second.
     private static let nanosecondsMax: Int64 = 1_000_000_000
@@ -25,25 +25,30 @@ package struct VerbsProbe {
 
     /// Posts the writes. Both nodes must have connected, and this node must open no link before the probe has arrived.
     package init(_ memory: VerbsMemory) throws(FabricError) {
-        for connection in memory.connections {
+        for (number, connection) in memory.connections[...memory.messageNumber].enumerated() {
+            // The rings hold only zeros so far.
+            let start = number * VerbsStream.ringBytes
             for size in Self.writeSizes {
-                try connection.probe(memory.target, at: memory.probeOffset, byteCount: size)
-                memory.port.counters.add(requests: 1, doorbells: 1, wakes: 0)
+                try connection.probe(
+                    with: memory.outboxes.region.peerRegion.bytes(start..<start + size),
+                    key: memory.outboxes.keys.local,
+                    to: memory.peerEndpoint.inboxes.advanced(by: start))
+                memory.port.counters.addWrite(ofBytes: size, waking: false)
             }
         }
         self.memory = memory
         deadline = lockstep_monotonic_ns() + Self.nanosecondsMax
-        arrived = memory.connections.map { _ in 0 }
+        arrived = Array(repeating: 0, count: memory.messageNumber + 1)
     }
 
     /// Takes the completions that have come, without blocking. Throws if not even a word gets through.
     package mutating func check() throws(FabricError) -> Outcome {
         let isLate = deadline <= lockstep_monotonic_ns()
-        for (channel, connection) in memory.connections.enumerated() {
+        for (channel, connection) in zip(arrived.indices, memory.connections) {
             do {
                 while try connection.takeProbe() {
                     arrived[channel] += 1
-                    memory.port.counters.add(completions: 1)
+                    memory.port.counters.addCompletion()
                 }
             } catch {
                 guard arrived[channel] > 0 else { throw error }

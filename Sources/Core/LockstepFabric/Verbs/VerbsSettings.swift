@@ -1,13 +1,11 @@
 /// The settings of a port and its queue pairs.
 package struct VerbsSettings: Sendable, Equatable {
-    /// The limit of bytes that a request carries inline. Writes above this limit, or the device's, are copied to a slot
-    /// of registered memory.
-    package var inlineBytes = 128
+    /// The limit of bytes that a request carries inline, which saves the device a read. A small update fits with its counters.
+    package var inlineBytes = 256
     /// The limit of writes in flight to one peer.
     package var queueDepth = 512
-    /// The limit of writes that wait for a full queue, whose copies take at most 64 MiB. A peer that is further behind is
-    /// given up.
-    package var backlogMax = 1 << 18
+    /// The most bytes that wait for a peer that does not read, on each connection. A peer that is further behind is given up.
+    package var backlogBytesMax = 256 << 20
     /// The time that the device waits for a peer's answer before it sends again: 4.096 µs times 2 to the power of this.
     /// An adapter may wait longer, so no thread may depend on this time.
     package var timeout: UInt8 = 12

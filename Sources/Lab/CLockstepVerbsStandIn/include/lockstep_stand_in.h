@@ -21,6 +21,10 @@ struct lockstep_stand_in_faults {
     bool is_isolated;
     // The process may not open the device.
     bool is_forbidden;
+    // The device keeps a part of a write back, one write for each queue pair, until its faults are set again. Later writes overtake that part.
+    bool reorders;
+    // The device refuses to register more bytes at once; 0 for no limit.
+    size_t registration_bytes_max;
     // Packets with more bytes, including their headers, do not reach the device; 0 for no limit.
     uint32_t packet_bytes_max;
 };

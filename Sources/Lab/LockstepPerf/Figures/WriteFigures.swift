@@ -3,19 +3,16 @@ import Lockstep
 /// Counts of a member's RDMA operations; zero on other fabrics.
 struct WriteFigures: Codable, Equatable {
     var requests: UInt64 = 0
-    var doorbells: UInt64 = 0
     var completions: UInt64 = 0
 
     static func + (first: WriteFigures, second: WriteFigures) -> WriteFigures {
         WriteFigures(
-            requests: first.requests + second.requests, doorbells: first.doorbells + second.doorbells,
-            completions: first.completions + second.completions)
+            requests: first.requests + second.requests, completions: first.completions + second.completions)
     }
 
     static func - (first: WriteFigures, second: WriteFigures) -> WriteFigures {
         WriteFigures(
-            requests: first.requests - second.requests, doorbells: first.doorbells - second.doorbells,
-            completions: first.completions - second.completions)
+            requests: first.requests - second.requests, completions: first.completions - second.completions)
     }
 }
 
@@ -24,7 +21,6 @@ extension WriteFigures {
     init(of node: Node) {
         guard let counts = node.membership.rdmaCounts else { return }
         requests = UInt64(counts.requests)
-        doorbells = UInt64(counts.doorbells)
         completions = UInt64(counts.completions)
     }
 }

@@ -5,13 +5,11 @@ extension MulticastFigures {
     /// The cost of one message per peer, in units that do not depend on the machine's speed.
     struct WriteCost {
         var requests: Double
-        var doorbells: Double
         var completions: Double
 
         fileprivate init(_ writes: WriteFigures, _ times: Double) {
             let share = 1 / max(1, times)
             requests = Double(writes.requests) * share
-            doorbells = Double(writes.doorbells) * share
             completions = Double(writes.completions) * share
         }
     }
@@ -34,7 +32,7 @@ extension MulticastFigures {
     var writeRows: [GoalReport.Table.Row] {
         guard let cost = writeCost, let awaited = awaitedWriteCost else { return [] }
         let many =
-            "\(cost.requests.fixed(3)) writes, \(cost.doorbells.fixed(3)) doorbells, \(cost.completions.fixed(4)) completions"
+            "\(cost.requests.fixed(3)) writes, \(cost.completions.fixed(4)) completions"
         let one =
             "\(awaited.sender.requests.fixed(2)) writes by its sender, \(awaited.other.requests.fixed(2)) by each other"
         return [("RDMA", "\(many) a message and peer"), ("RDMA, awaited", "\(one), a message and peer")]
@@ -51,10 +49,5 @@ extension MulticastFigures {
 }
 
 extension MulticastFigures.WriteCost {
-    fileprivate var json: JSONObject {
-        [
-            "requests": requests, "doorbells": doorbells,
-            "completions": completions,
-        ]
-    }
+    fileprivate var json: JSONObject { ["requests": requests, "completions": completions] }
 }

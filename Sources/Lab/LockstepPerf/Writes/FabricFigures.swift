@@ -42,10 +42,6 @@ struct FabricFigures {
         setup.fabric == .verbs ? Double(writer.device.requests) / Double(writer.writes.messages) : nil
     }
 
-    private var doorbellsPerWrite: Double? {
-        setup.fabric == .verbs ? Double(writer.device.doorbells) / Double(writer.writes.messages) : nil
-    }
-
     // MARK: - Output
 
     var report: GoalReport { GoalReport(heading, rows: rows, fields: fields) }
@@ -65,7 +61,6 @@ struct FabricFigures {
             "peakBytesPerSecond": peakBytesPerSecond,
             "writes": writer.writes.messages,
             "requestsPerWrite": requestsPerWrite,
-            "doorbellsPerWrite": doorbellsPerWrite,
         ]
     }
 
@@ -83,7 +78,7 @@ struct FabricFigures {
     }
 
     private var deviceRows: [GoalReport.Table.Row] {
-        guard let requests = requestsPerWrite, let doorbells = doorbellsPerWrite else { return [] }
-        return [("RDMA", "\(requests.fixed(3)) requests, \(doorbells.fixed(3)) doorbells a large write")]
+        guard let requests = requestsPerWrite else { return [] }
+        return [("RDMA", "\(requests.fixed(3)) requests for each large write")]
     }
 }

@@ -28,6 +28,12 @@ final class ClusterFabric: Fabric {
 
     func sharesMemory(with peer: Peer) -> Bool { process.world.sharesMemory }
 
+    /// The first two nodes have only slots between them, so that a message may take both ways.
+    func blockChannel(to peer: Peer) -> (any BlockChannel)? {
+        guard process.world.placesBlocks, let other = peers[peer], process.index + other.index > 1 else { return nil }
+        return process.dataChannels(to: PeerSet([peer])).first?.blocks(of: process)
+    }
+
     func push(_ range: Range<Int>, to peers: PeerSet, on partition: Int) {
         process.push(range, over: process.dataChannels(to: peers), isData: true)
     }

@@ -15,12 +15,15 @@ final class ClusterChannel {
     private let openedAt: Int64
     private var lastArrivals: [Int64] = [0, 0]
     private var lastMessages: [Int64] = [0, 0]
+    private var lastBlocks: [Int64] = [0, 0]
+    private lazy var blocks = ends.map { SimulatedBlocks(of: $0, over: self) }
     private let world: ClusterWorld
 
     private enum Item {
         case push(Snapshot)
         case doorbell(Int, wakes: Bool)
         case message(SimulatedMember.Message)
+        case block(arrive: (SimulatedBlocks) -> Void)
     }
 
     init(_ one: ClusterProcess, _ other: ClusterProcess, world: ClusterWorld) {
@@ -40,6 +43,14 @@ final class ClusterChannel {
 
     /// Posts a message. Messages arrive in order, independently of pushes.
     func post(_ message: SimulatedMember.Message, from sender: ClusterProcess) { post(.message(message), from: sender) }
+
+    /// Returns one end's channel for blocks.
+    func blocks(of end: ClusterProcess) -> SimulatedBlocks { blocks[end === ends[0] ? 0 : 1] }
+
+    /// Posts a block. Blocks arrive in order, independently of pushes.
+    func post(from sender: ClusterProcess, block arrive: @escaping (_ receiver: SimulatedBlocks) -> Void) {
+        postData(.block(arrive: arrive), from: sender)
+    }
 
     private func postData(_ item: Item, from sender: ClusterProcess) {
         let direction = sender === ends[0] ? 0 : 1
@@ -70,6 +81,16 @@ final class ClusterChannel {
         case .push(let snapshot): send(snapshot, direction)
         case .doorbell(let doorbell, let wakes): ring(doorbell, wakes, direction)
         case .message(let message): send(message, direction)
+        case .block(let arrive): send(block: arrive, direction)
+        }
+    }
+
+    private func send(block arrive: @escaping (SimulatedBlocks) -> Void, _ direction: Int) {
+        let delay = world.random.pick(
+            0...(world.random.oneIn(20) ? world.scenario.lateMessageDelay : world.delays.most))
+        lastBlocks[direction] = max(lastBlocks[direction], world.clock.now + Int64(delay))
+        world.clock.schedule(at: lastBlocks[direction]) { [self] in
+            if isOpen, ends[1 - direction].isAlive { arrive(blocks[1 - direction]) }
         }
     }
 

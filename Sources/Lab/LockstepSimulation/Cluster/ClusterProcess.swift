@@ -7,6 +7,7 @@ final class ClusterProcess {
     let index: Int
     let record: MemberRecord
     let memory: SimulatedMemory
+    let pinner = SimulatedPinner()
     let world: ClusterWorld
     private let member: SimulatedMember
     private(set) lazy var engine = ClusterEngine(self, member)

@@ -25,6 +25,8 @@ final class ClusterWorld {
     var seeds: ClusterSeeds?
     /// The time before which no link and no node is slow.
     var calmUntil: Int64 = 0
+    /// True if the nodes write the blocks of large messages into each other's buffers, as over RDMA.
+    var placesBlocks = false
     /// The fault that lasts at present, if any.
     var impairment: Impairment?
     /// Checks each view change, at each member that installs it.

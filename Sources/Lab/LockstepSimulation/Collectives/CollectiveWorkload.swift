@@ -24,6 +24,7 @@ final class CollectiveWorkload: Workload, @unchecked Sendable {
     init(_ world: ClusterWorld, injectedBug: CollectiveBug?) {
         self.world = world
         self.injectedBug = injectedBug
+        world.placesBlocks = !world.sharesMemory && !world.random.oneIn(4)
     }
 
     var groups: [GroupID] { [Collectives.group] }

@@ -54,7 +54,8 @@ package final class SimulatedMember: @unchecked Sendable {
         start: SharedMemoryRegion.firstAllocation + 2 * CounterRow.size + 2 * CatalogueGroup.ringSize, capacity: 128)
     private static let bulkStart = row.start + (row.size + 63) & ~63
     /// Blocks so small that a call needs several, and waits for slots.
-    private static let bulk = BulkLayout(start: bulkStart, peers: 16, buffers: 3, blockBytes: 512, window: 3)
+    private static let bulk = BulkLayout(
+        start: bulkStart, peers: 16, buffers: 3, blockBytes: 512, window: 3, entryBytes: 2048)
     /// The size of each region.
     package static let regionSize = bulkStart + bulk.size + 80 << 10
 

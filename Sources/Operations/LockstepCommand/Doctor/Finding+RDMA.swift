@@ -16,7 +16,7 @@ extension Finding {
             ]
         }
         return [library, routes] + ports.flatMap { findings(on: $0, root: root) } + permissions(root: root)
-            + [lockedMemory(limit: lockedMemoryLimit, isRoot: geteuid() == 0)]
+            + [lockedMemory { lockstep_memory_may_lock($0) == 0 }]
     }
 
     private static var library: Finding {
@@ -103,20 +103,12 @@ extension Finding {
         }
     }
 
-    private static var lockedMemoryLimit: UInt64 {
-        var limit = rlimit()
-        return getrlimit(Int32(__RLIMIT_MEMLOCK.rawValue), &limit) == 0 ? UInt64(limit.rlim_cur) : 0
-    }
-
-    /// Registered memory is locked: the used parts of a node's own region, and of one for each peer.
-    static func lockedMemory(limit: UInt64, isRoot: Bool) -> Finding {
-        if isRoot || limit > 1 << 40 { return .good("This process may lock any amount of memory.") }
-        let text = "This process may lock \(limit >> 20) MiB of memory."
-        return limit >= 1 << 33
-            ? .good("\(text) The limit must allow `regionBytes` for each node of the cluster.")
-            : .bad(
-                "\(text) The limit must allow `regionBytes` for each node of the cluster.",
-                fix: "Raise the limit with `ulimit -l unlimited`, or with LimitMEMLOCK=infinity in the systemd unit."
-            )
+    /// Registered memory is locked: the rings of each peer, and the buffers of large values.
+    static func lockedMemory(mayLock: (_ bytes: Int) -> Bool) -> Finding {
+        let wanted = 1 << 30
+        guard !mayLock(wanted) else { return .good("This process may lock \(wanted >> 20) MiB of memory, or more.") }
+        return .bad(
+            "This process may lock less than \(wanted >> 20) MiB of memory, so large values may be copied, or RDMA may be refused.",
+            fix: "Raise the limit with `ulimit -l unlimited`, or with LimitMEMLOCK=infinity in the systemd unit.")
     }
 }

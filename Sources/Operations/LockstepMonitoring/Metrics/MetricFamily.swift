@@ -51,8 +51,8 @@ extension NodeReport {
         let resource: MetricFamily.Label = ("resource", resources.map(\.kind.rawValue))
         let fabrics = NodeStatus.Link.allCases
         let fabric: MetricFamily.Label = ("fabric", fabrics.map(\.rawValue))
-        let rdmaCounts = rdma.map { [$0.requests, $0.doorbells, $0.completions, $0.wakes] } ?? [0, 0, 0, 0]
-        let rdmaOperation: MetricFamily.Label = ("operation", ["write", "doorbell", "completion", "wake"])
+        let rdmaCounts = rdma.map { [$0.requests, $0.completions, $0.wakes, $0.registrations] } ?? [0, 0, 0, 0]
+        let rdmaOperation: MetricFamily.Label = ("operation", ["write", "completion", "wake", "registration"])
         return [
             single("lockstep_ready", "1 if the node is in a view and its groups are active.", notReady == nil ? 1 : 0),
             single("lockstep_view", "The number of the view.", view.map { Double($0) }),

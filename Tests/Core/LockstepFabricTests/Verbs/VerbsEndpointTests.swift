@@ -4,9 +4,9 @@ import Testing
 
 @Suite("The encoding of RDMA endpoints")
 struct VerbsEndpointTests {
-    /// Version, Ethernet, LID, MTU, peer region, its size and key, first packet, packet size, partition key, global header, first key,
+    /// Version, Ethernet, LID, MTU, inboxes, secret, key, first packet, packet size, partition key, global header,
     /// and two queue pairs a channel.
-    private let words: [UInt64] = [3, 1, 3, 1024, 0x7F00_0000_0000, 1 << 20, 77, 5, 512, 0xFFFF, 1, 78, 11, 12, 13, 14]
+    private let words: [UInt64] = [4, 1, 3, 1024, 0x7F00_0000_0000, 1 << 63, 77, 5, 512, 0xFFFF, 1, 11, 12, 13, 14]
 
     func bytes(_ change: (inout [UInt64]) -> Void = { _ in }) -> [UInt8] {
         var words = words
@@ -38,7 +38,7 @@ struct VerbsEndpointTests {
         #expect(throws: FabricError.self) { try VerbsEndpoint(bytes().dropLast()) }
         #expect(throws: FabricError.self) { try VerbsEndpoint(bytes() + [0]) }
         let wrong: [(Int, UInt64)] = [
-            (0, 1), (1, 2), (2, 1 << 16), (3, 128), (3, 8192), (5, .max), (6, 1 << 32), (7, 1 << 32), (11, 1 << 32),
+            (0, 1), (1, 2), (2, 1 << 16), (3, 128), (3, 8192), (6, 1 << 32), (7, 1 << 32), (11, 1 << 32),
             (8, 1000), (9, 1 << 16), (10, 2),
         ]
         for (place, value) in wrong {

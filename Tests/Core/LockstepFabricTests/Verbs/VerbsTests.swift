@@ -1,5 +1,7 @@
 import CLockstep
+import CLockstepVerbsStandIn
 import Foundation
+import LockstepCoreTesting
 import Synchronization
 import Testing
 
@@ -8,31 +10,86 @@ import Testing
 
 @Suite("The verbs fabric", .serialized, .timeLimit(.minutes(2)))
 struct VerbsTests {
-    @Test("A push too large to go inline is staged with its posted values", arguments: [0, 64])
-    func staging(inlineBytes: Int) throws {
+    @Test("All pushes before a flush are one write, with the values that they were posted with", arguments: [0, 256])
+    func oneWrite(inlineBytes: Int) throws {
         var settings = VerbsSettings()
         settings.inlineBytes = inlineBytes
         let link = try LinkedPair(settings)
-        link.own.store(1, at: link.offset)
-        link.first.push(link.offset..<link.offset + 72)
-        link.own.store(2, at: link.offset)
-        link.first.push(link.offset + 128..<link.offset + 136)
-        link.first.flush(waking: false)
-        link.own.store(1, at: link.offset + 136)
-        link.first.push(link.offset + 136..<link.offset + 144)
-        link.first.flush(waking: false)
-        while link.arrived.loadAcquiring(link.offset + 136) == 0 {}
-        #expect(link.arrived.loadAcquiring(link.offset) == 1)
-        #expect(link.counts.staged == (inlineBytes == 0 ? 3 : 1))
-    }
-
-    @Test("All pushes before a flush share one device doorbell")
-    func doorbells() throws {
-        let link = try LinkedPair()
-        for place in 0..<5 { link.first.push(link.offset + place * 64..<link.offset + place * 64 + 8) }
+        for place in 0..<5 {
+            link.own.store(1, at: link.offset + place * 64)
+            link.first.push(link.offset + place * 64..<link.offset + place * 64 + 8)
+            link.own.store(2, at: link.offset + place * 64)
+        }
         #expect(link.counts.requests == 0)
         link.first.flush(waking: true)
-        #expect(link.counts == VerbsCounts(requests: 5, doorbells: 1))
+        #expect(link.counts == VerbsCounts(requests: 1, bytes: VerbsFrame.overhead + 5 * 16))
+        while link.arrived.loadAcquiring(link.offset) == 0 { link.second.poll() }
+        #expect((0..<5).allSatisfy { link.arrived.loadAcquiring(link.offset + $0 * 64) == 1 })
+    }
+
+    @Test(
+        "The checksum of a frame is XXH64",
+        arguments: [
+            (0, 0xEF46_DB37_51D8_E999), (3, 0xDD14_A029_2632_BE9B), (4, 0xCBF5_9C51_16FF_32B4),
+            (27, 0xEE77_821E_6EA0_7F8B),
+        ] as [(Int, UInt64)])
+    func checksum(words: Int, expected: UInt64) {
+        #expect(lockstep_xxh64_of_words([UInt8](0...255), words) == expected)
+    }
+
+    @Test(
+        "A write that later writes overtake is not read before it is whole, and its reader does not sleep through it",
+        .enabled(if: !RDMAHosts.areEmulated))
+    func reordering() throws {
+        let hosts = try RDMAHosts()
+        let link = try LinkedPair(choices: VerbsHost.choices(of: hosts))
+        let data = link.offset + 64..<link.offset + 2048
+        // The rounds fill the ring several times, so that stale frames lie beneath the late words.
+        for round in 1...1000 as ClosedRange<UInt64> {
+            while !link.second.prepareToPark() { link.first.poll() }
+            hosts.changeFaults(of: 2) { $0.reorders = true }
+            for offset in stride(from: data.lowerBound, to: data.upperBound, by: 8) {
+                link.own.store(round, at: offset)
+            }
+            link.first.push(data)
+            link.first.flush(waking: false)
+            link.own.store(round, at: link.offset)
+            link.first.push(link.offset..<link.offset + 8)
+            link.first.flush(waking: true)
+            link.poll()
+            try #require(!link.second.prepareToPark() && !link.second.prepareToPark())
+            try #require(link.arrived.loadAcquiring(link.offset) == round - 1)
+            hosts.changeFaults(of: 2) { $0.reorders = false }
+            link.poll()
+            try #require(link.arrived.loadAcquiring(link.offset) == round)
+            try #require(link.arrived.bytes(data).elementsEqual(link.own.bytes(data)))
+        }
+    }
+
+    @Test("Two ends that push more than their rings hold, in pieces of any size, get all of it", arguments: 1...4)
+    func bothWays(seed: Int) throws {
+        var settings = VerbsSettings(givingUpAfter: .seconds(10))
+        settings.queueDepth = seed.isMultiple(of: 2) ? 8 : 512
+        let link = try LinkedPair(settings, regionSize: 8 << 20)
+        var random = SeededRandom(seed: UInt64(seed))
+        let range = 1 << 20..<4 << 20
+        let ends = [(link.own, link.first, link.arrived), (link.other, link.second, link.memory.peerRegion)]
+        for (region, end, _) in ends {
+            var rest = range
+            while !rest.isEmpty {
+                let piece = rest.prefix(8 * random.pick(1...(random.oneIn(10) ? 20_000 : 10)))
+                for offset in [piece.lowerBound, piece.upperBound - 8] { region.store(random.next() | 1, at: offset) }
+                end.push(piece)
+                if random.oneIn(2) { end.flush(waking: random.oneIn(2)) }
+                if seed > 2, random.oneIn(50) { link.poll() }
+                rest = piece.upperBound..<rest.upperBound
+            }
+            end.flush(waking: false)
+        }
+        for (region, _, arrived) in ends {
+            while arrived.loadAcquiring(range.upperBound - 8) == 0 { link.poll() }
+            #expect(memcmp(arrived.bytes(range).baseAddress!, region.bytes(range).baseAddress!, range.count) == 0)
+        }
     }
 
     @Test("A full send queue is freed by completions, which only some requests generate")
@@ -45,46 +102,44 @@ struct VerbsTests {
             link.first.push(link.offset..<link.offset + 8)
             link.first.flush(waking: false)
         }
-        while link.arrived.loadAcquiring(link.offset) < 1000 { link.first.poll() }
-        #expect(link.counts.requests == 1000)
-        #expect((492...500).contains(link.counts.completions))
+        while link.arrived.loadAcquiring(link.offset) < 1000 { link.poll() }
+        #expect((1...link.counts.requests / 2).contains(link.counts.completions))
     }
 
-    @Test(
-        "Pushes that find the send queue full arrive later, in order, and wake a parked peer",
-        arguments: FabricChannel.all(pollers: 1))
-    func backlog(channel: FabricChannel) throws {
-        var settings = VerbsSettings()
-        settings.queueDepth = 8
-        let link = try LinkedPair(settings, channel: channel)
-        while !link.second.prepareToPark() { link.first.poll() }
-        for value in 1...1000 as ClosedRange<UInt64> {
-            link.own.store(value, at: link.offset)
-            link.first.push(link.offset..<link.offset + 8)
+    @Test("Pushes that find the ring full arrive later, in order, and wake a peer that sleeps between them")
+    func backlog() async throws {
+        let regions = try (0..<2).map { try SharedMemoryRegion(name: "verbs-backlog-\($0)", size: regionSize) }
+        let offset = try regions[0].allocate(1024)
+        let memories = try VerbsHost.pair(regions[0], regions[1], VerbsSettings(givingUpAfter: .seconds(10)))
+        let last: UInt64 = 4000
+        let isDone = Flag()
+        async let seen: [UInt64] = onThread {
+            let fabric = NodeFabric(own: regions[1], me: Peer(1), memories: [Peer(0): memories[0]])
+            var seen: [UInt64] = [0]
+            while seen.last != last {
+                fabric.park(until: nil) { memories[0].peerRegion.loadAcquiring(offset) != seen.last }
+                seen.append(memories[0].peerRegion.loadAcquiring(offset))
+            }
+            isDone.set()
+            return seen
         }
-        link.first.flush(waking: true)
-        var values = [0 as UInt64]
-        while values.last != 1000 {
-            _ = link.first.prepareToPark()
-            values.append(link.arrived.loadAcquiring(link.offset))
+        await onThread {
+            let fabric = NodeFabric(own: regions[0], me: Peer(0), memories: [Peer(1): memories[1]])
+            // The peer gets its echo meanwhile, and goes to sleep.
+            let end = ContinuousClock.now + .milliseconds(10)
+            while .now < end { fabric.poll() }
+            for value in 1...last {
+                fabric.region.storeReleasing(value, at: offset)
+                fabric.push(offset..<offset + 1024, to: PeerSet([Peer(1)]))
+            }
+            fabric.notify(PeerSet([Peer(1)]), of: 0) { true }
+            while !isDone.isSet {
+                fabric.poll()
+                usleep(1000)
+            }
         }
+        let values = await seen
         #expect(values == values.sorted())
-        #expect(link.counts.wakes == 1)
-    }
-
-    @Test("Ring bytes that find the send queue full arrive before their counter")
-    func longBacklog() throws {
-        var settings = VerbsSettings()
-        settings.queueDepth = 8
-        let link = try LinkedPair(settings)
-        for _ in 0..<1000 { link.first.push(link.offset..<link.offset + 8) }
-        link.own.store(7, at: link.offset + 1016)
-        link.first.push(link.offset + 8..<link.offset + 1024)
-        link.own.store(1, at: link.offset)
-        link.first.push(link.offset..<link.offset + 8)
-        link.first.flush(waking: false)
-        while link.arrived.loadAcquiring(link.offset) == 0 { link.first.poll() }
-        #expect(link.arrived.loadAcquiring(link.offset + 1016) == 7)
     }
 
     @Test(
@@ -92,7 +147,7 @@ struct VerbsTests {
         arguments: FabricChannel.all(pollers: 1))
     func silentPeer(channel: FabricChannel) throws {
         var settings = VerbsSettings(givingUpAfter: .seconds(3600))
-        settings.backlogMax = 5000
+        settings.backlogBytesMax = 2 << 20
         let link = try LinkedPair(settings, channel: channel)
         link.second.close()
         for size in [8, 1024] {
@@ -103,7 +158,7 @@ struct VerbsTests {
         }
         // The pushes have returned while the device is still trying.
         #expect(link.memory.isOpen && !link.first.prepareToPark())
-        for _ in 0..<settings.backlogMax { link.first.push(link.offset..<link.offset + 8) }
+        for _ in 0..<settings.backlogBytesMax / 1024 { link.first.push(link.offset..<link.offset + 1024) }
         #expect(!link.memory.isOpen)
     }
 
@@ -122,71 +177,20 @@ struct VerbsTests {
         #expect(outcome == (mtu == 1500 ? .fullPacketsLost : .arrived))
     }
 
-    @Test("Only the extents in use are locked, a push may cross them, and the end of a connection unlocks them")
-    func extents() throws {
+    @Test("A connection locks only its rings, whatever is pushed, and its end unlocks them")
+    func lockedMemory() throws {
         let hosts = try RDMAHosts()
         let before = try hosts.lockedBytes
         do {
             let link = try LinkedPair(choices: VerbsHost.choices(of: hosts), regionSize: 1 << 30)
-            #expect(try hosts.lockedBytes - before < 4 * Extent.size)
             let connected = try hosts.lockedBytes
-            let range = 300 * Extent.size - 1000..<300 * Extent.size + 1000
-            link.own.bytes(range).initializeMemory(as: UInt8.self, repeating: 7)
-            link.first.push(range)
+            // In the rig, the queues are locked too.
+            #expect((0..<1 << 20).contains(connected - before - 2 * VerbsMemory.lockedBytes(pollers: 1)))
+            link.first.push(900 << 20..<901 << 20)
             link.send(1)
-            #expect(link.arrived.bytes(range).allSatisfy { $0 == 7 })
-            // Each end has locked two more extents.
-            #expect(try hosts.lockedBytes - connected == 4 * Extent.size)
+            #expect(try hosts.lockedBytes == connected)
         }
-        while try hosts.lockedBytes > before { usleep(1000) }
-    }
-
-    @Test("Two peers that both wait for a new extent answer each other, although their queues are full")
-    func mutualRequests() throws {
-        var settings = VerbsSettings()
-        settings.queueDepth = 8
-        let link = try LinkedPair(settings, regionSize: 8 * Extent.size)
-        link.own.store(1, at: 7 * Extent.size)
-        link.other.store(1, at: 7 * Extent.size)
-        for end in [link.first, link.second] {
-            for extent in 0..<8 {
-                for _ in 0..<20 { end.push(extent * Extent.size..<extent * Extent.size + 8) }
-            }
-            end.flush(waking: false)
-        }
-        while [link.arrived, link.memory.peerRegion].contains(where: { $0.loadAcquiring(7 * Extent.size) == 0 }) {
-            link.poll()
-        }
-    }
-
-    @Test("A parked peer is woken to pin an extent")
-    func requestWakes() async throws {
-        let regions = try (0..<2).map { try SharedMemoryRegion(name: "verbs-request-\($0)", size: 4 * Extent.size) }
-        let memories = try VerbsHost.pair(regions[0], regions[1])
-        let offsets = (1..<4).map { $0 * Extent.size }
-        let isDone = Flag()
-        async let sleeping: Void = onThread {
-            let fabric = NodeFabric(own: regions[1], me: Peer(1), memories: [Peer(0): memories[0]])
-            func hasAll() -> Bool { offsets.allSatisfy { memories[0].peerRegion.loadAcquiring($0) == 1 } }
-            while !hasAll() { fabric.park(until: nil, unless: hasAll) }
-            isDone.set()
-        }
-        await onThread {
-            let fabric = NodeFabric(own: regions[0], me: Peer(0), memories: [Peer(1): memories[1]])
-            func poll(for duration: Duration) {
-                let end = ContinuousClock.now + duration
-                while .now < end { fabric.poll() }
-            }
-            for offset in offsets {
-                // The peer gets its echo meanwhile, and goes to sleep.
-                poll(for: .milliseconds(10))
-                fabric.region.storeReleasing(1, at: offset)
-                fabric.push(offset..<offset + 8, to: PeerSet([Peer(1)]))
-                fabric.notify(PeerSet([Peer(1)]), of: 0) { true }
-            }
-            while !isDone.isSet { poll(for: .milliseconds(1)) }
-        }
-        await sleeping
+        while try hosts.lockedBytes != before { usleep(1000) }
     }
 
     @Test("A peer that is busy while this node parks and pushes many times keeps its link")
@@ -232,14 +236,37 @@ struct VerbsTests {
         #expect(received.allSatisfy { $0 == sent })
     }
 
-    @Test(
-        "A ring that holds no message is refused",
-        arguments: [(UInt64.max, 16), (100, 16), (0, 1 << 40)] as [(UInt64, UInt64)])
-    func nonsense(length: UInt64, written: UInt64) throws {
+    @Test("A stream that holds no message is refused")
+    func nonsense() throws {
         let link = try LinkedPair()
-        link.memory.memory.region.store(length, at: link.memory.inboxOffset)
-        link.memory.memory.region.store(written, at: VerbsWords(ofMessagesBehind: regionSize).written)
-        #expect(throws: FabricError.self) { try VerbsMessages(link.memory).receive() }
+        let stream = VerbsStream(link.memory.messageNumber, of: link.memory)
+        stream.write(.max)
+        stream.flush(waking: true)
+        let messages = VerbsMessages(link.secondMemory)
+        #expect(throws: FabricError.self) { while try messages.receive().isEmpty {} }
+    }
+
+    @Test("A push beyond the peer region breaks the link")
+    func beyondTheRegion() throws {
+        let link = try LinkedPair()
+        let stream = VerbsStream(FabricChannel.polling.number, of: link.memory)
+        stream.write(UInt64(regionSize / 8) << 24 | 1)
+        stream.flush()
+        while link.secondMemory.isOpen { link.second.poll() }
+    }
+
+    @Test("The last messages of a node that leaves arrive, although they are more than the ring holds")
+    func drain() throws {
+        let link = try LinkedPair(VerbsSettings(givingUpAfter: .seconds(10)))
+        let ends = [VerbsMessages(link.memory), VerbsMessages(link.secondMemory)]
+        for _ in 0..<10 { ends[0].send([UInt8](repeating: 1, count: 60_000)) }
+        ends[0].flush()
+        var count = 0
+        while count < 8 { count += try ends[1].receive().count }
+        ends[1].flush()
+        // Only the drain reads the acknowledgement.
+        while ends[0].waitingBytes > 0 { ends[0].drain() }
+        while count < 10 { count += try ends[1].receive().count }
     }
 
     @Test("A write that fails is reported with its status and the vendor's code")
@@ -255,10 +282,10 @@ struct VerbsTests {
         #expect(reasons.withLock { $0.count == 1 && $0[0].contains("retry counter exceeded, vendor's code 0x") })
     }
 
-    @Test("A child process gets no copy of a peer region")
+    @Test("A child process gets no copy of the locked rings")
     func fork() throws {
         let link = try LinkedPair()
-        let start = String(UInt(bitPattern: link.memory.memory.region.base), radix: 16)
+        let start = String(UInt(bitPattern: link.memory.inboxes.region.base), radix: 16)
         let areas = try OwnProcess.lines(of: "smaps")
         // The kernel may have merged the area with the one before it.
         let head = try #require(
@@ -305,22 +332,6 @@ struct VerbsTests {
         #expect(!memories[1].isOpen && port.monitor.hasDeviceFailed)
     }
 
-    @Test(
-        "Ring bytes are sent in one request, and membership rows are copied in parts",
-        arguments: FabricChannel.all(pollers: 1))
-    func longPushes(channel: FabricChannel) throws {
-        let link = try LinkedPair(channel: channel)
-        let range = link.offset..<link.offset + 1000
-        for place in stride(from: range.lowerBound, to: range.upperBound, by: 8) {
-            link.own.store(UInt64(place), at: place)
-        }
-        link.first.push(range)
-        link.first.flush(waking: false)
-        while link.arrived.loadAcquiring(range.upperBound - 8) == 0 {}
-        #expect(link.arrived.bytes(range).elementsEqual(link.own.bytes(range)))
-        #expect(link.counts.requests == (channel == .polling ? 1 : 4))
-    }
-
     @Test("A peer that is awake gets no wake-up")
     func awake() throws {
         let link = try LinkedPair()
@@ -360,7 +371,7 @@ struct VerbsTests {
         }
     }
 
-    @Test("Only its owner writes a peer region, even if others know its key")
+    @Test("Only its peer writes an inbox, even if others know its key")
     func foreignKey() throws {
         let regions = try (0..<2).map { try SharedMemoryRegion(name: "verbs-key-\($0)", size: regionSize) }
         let ports = try [VerbsHost.open(0, regions[0]), VerbsHost.open(1, regions[1])]
@@ -368,9 +379,7 @@ struct VerbsTests {
         let here = try (0..<2).map { _ in try VerbsMemory(on: ports[0], size: regionSize) }
         let there = try (0..<2).map { _ in try VerbsMemory(on: ports[1], size: regionSize) }
         var stolen = here[1].endpoint
-        stolen.peerRegionAddress = here[0].endpoint.peerRegionAddress
-        stolen.peerRegionKey = here[0].endpoint.peerRegionKey
-        stolen.firstExtentKey = here[0].endpoint.firstExtentKey
+        stolen.inboxes = here[0].endpoint.inboxes
         try there[1].connect(to: stolen)
         try here[1].connect(to: there[1].endpoint)
         let link = there[1].open(.polling, from: regions[1])
@@ -378,8 +387,9 @@ struct VerbsTests {
         link.push(SharedMemoryRegion.firstAllocation..<SharedMemoryRegion.firstAllocation + 8)
         link.flush(waking: false)
         // It parks alone when the device has refused it.
-        while !link.prepareToPark(), here[0].peerRegion.loadAcquiring(SharedMemoryRegion.firstAllocation) == 0 {}
-        #expect(here[0].peerRegion.loadAcquiring(SharedMemoryRegion.firstAllocation) == 0)
+        let inbox = here[0].inboxes.region.peerRegion
+        while !link.prepareToPark(), inbox.loadAcquiring(0) == 0 {}
+        #expect(inbox.loadAcquiring(0) == 0)
     }
 
     @Test("RDMA writes reach a peer over IPv6", .enabled(if: RDMAHosts.areEmulated))
@@ -400,11 +410,11 @@ struct VerbsTests {
 
 /// The setup steps that may fail, in order.
 enum SetupFailure: CaseIterable {
-    case device, port, completions, room, region, path
+    case device, port, completions, room, endpoint, path
 
     /// The imitated devices resolve no route.
     static var allCases: [Self] {
-        [.device, .port, .completions, .room, .region] + (RDMAHosts.areEmulated ? [.path] : [])
+        [.device, .port, .completions, .room, .endpoint] + (RDMAHosts.areEmulated ? [.path] : [])
     }
 
     func provoke(on hosts: RDMAHosts) throws {
@@ -415,12 +425,12 @@ enum SetupFailure: CaseIterable {
         case .device: choices = try VerbsHost.choices(of: hosts) { $0.device = "nobody" }
         case .port: choices = try VerbsHost.choices(of: hosts) { $0.number = 9 }
         case .completions: settings.queueDepth = 1 << 30
-        case .room, .region, .path: break
+        case .room, .endpoint, .path: break
         }
         let port = try VerbsHost.open(0, regions[0], settings, choices)
         let memory = try VerbsMemory(on: port, size: self == .room ? 1 << 60 : regionSize)
         var other = try VerbsMemory(on: VerbsHost.open(1, regions[1], settings, choices), size: regionSize).endpoint
-        if self == .region { other.peerRegionSize += 8 }
+        if self == .endpoint { other.senders.removeLast() }
         // An address that no route leads to.
         if self == .path { other.gid = [UInt8](repeating: 0, count: 10) + [0xFF, 0xFF, 203, 0, 113, 1] }
         try memory.connect(to: other)
@@ -435,6 +445,8 @@ private struct LinkedPair {
     let first, second: any RemoteLink
     /// The second node's memory, as the first node sees it.
     let memory: VerbsMemory
+    /// The first node's memory, as the second node sees it.
+    let secondMemory: VerbsMemory
 
     init(
         _ settings: VerbsSettings = VerbsSettings(), channel: FabricChannel = .polling, choices: [RDMAChoice]? = nil,
@@ -447,6 +459,7 @@ private struct LinkedPair {
         other = regions[1].region
         arrived = memories[0].peerRegion
         memory = memories[1]
+        secondMemory = memories[0]
         first = memories[1].open(channel, from: regions[0])
         second = memories[0].open(channel, from: regions[1])
     }

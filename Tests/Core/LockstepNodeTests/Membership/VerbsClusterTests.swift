@@ -1,4 +1,6 @@
+import CLockstepVerbsStandIn
 import Foundation
+import LockstepCoreTesting
 import LockstepFabric
 import LockstepProtocol
 import Logging
@@ -184,26 +186,87 @@ struct VerbsClusterTests {
         #expect(try rig.configuration("a", on: 1).chooseRDMAPort()?.port.device == rig.hosts.device(of: 3))
     }
 
-    /// The words with which pollers announce their sleep are left out, because their number depends on the free cores.
-    @Test("An awaited update takes fewer than three RDMA writes per peer")
+    /// The writes with which pollers announce their sleep are left out, because their number depends on the free cores.
+    @Test("An awaited update takes six RDMA writes, also in two groups in turn")
     func anAwaitedUpdateTakesFewWrites() async throws {
         // So that there are few heartbeats meanwhile.
         let rig = try Rig(failureTimeout: .seconds(60))
         let nodes = try await rig.found()
-        let ledgers = try await hostLedger(on: nodes)
-        for _ in 0..<50 { _ = try await ledgers[0].deposit(1, to: "x") }
-        func writes() throws -> [Int] {
-            try nodes.map { node in
-                let counts = try #require(node.membership.rdmaCounts)
-                return counts.requests - counts.promises
-            }
+        var ledgers: [Ledger.Handle] = []
+        for group in ["one", "other"] as [GroupID] {
+            ledgers.append(try await hostEverywhere(group, on: nodes) { Ledger(actorSystem: $0) }[0])
         }
+        func writes() throws -> Int {
+            try nodes.map { try #require($0.membership.rdmaCounts) }.reduce(0) { $0 + $1.requests - $1.promises }
+        }
+        for number in 0..<50 { _ = try await ledgers[number % 2].deposit(1, to: "x") }
         let before = try writes()
         let count = 200
-        for _ in 0..<count { _ = try await ledgers[0].deposit(1, to: "x") }
-        let perUpdateAndPeer = zip(try writes(), before).map { Double($0 - $1) / Double(count * 2) }
-        // Two writes by the caller and one by each other member.
-        #expect(perUpdateAndPeer[0] < 3 && perUpdateAndPeer[1] < 2 && perUpdateAndPeer[2] < 2)
+        for number in 0..<count { _ = try await ledgers[number % 2].deposit(1, to: "x") }
+        // Each member writes once to each other member. The rest is for heartbeats.
+        #expect(try writes() - before <= 6 * count + count / 4)
+        await leave(nodes)
+    }
+
+    @Test("A large value goes from buffer to buffer, in few writes, and the next value needs no registration")
+    func largeValues() async throws {
+        let rig = try Rig(failureTimeout: .seconds(60))
+        let nodes = try await rig.found()
+        let handles = try await hostEverywhere("blobs", on: nodes) { Blobs(actorSystem: $0) }
+        func total(_ count: KeyPath<NodeStatus.RDMA, Int>) throws -> Int {
+            try nodes.reduce(0) { try $0 + #require($1.membership.rdmaCounts)[keyPath: count] }
+        }
+        let size = 64 << 20 + 3
+        var digests: [UInt64] = []
+        for seed in 1...2 {
+            let bytes = Blob.pattern(size, seed)
+            let before = try (writes: total(\.requests) - total(\.promises), bytes: total(\.bytes))
+            digests.append(Blob(bytes).digest)
+            _ = try await handles[0].read("", handles[0].makeBlob(bytes), keeping: false)
+            for handle in handles { #expect(try await handle.all() == digests) }
+            #expect(try total(\.requests) - total(\.promises) - before.writes < 400)
+            #expect(try total(\.bytes) - before.bytes < 2 * size + size / 100)
+            #expect(try total(\.registrations) == 3)
+        }
+        for handle in handles { #expect(try await handle.wasInPlace() == [true, true]) }
+        await leave(nodes)
+    }
+
+    @Test(
+        "A member that cannot lock its buffers copies large values", .enabled(if: !RDMAHosts.areEmulated),
+        arguments: 1...3)
+    func largeValuesWithoutLockedMemory(host: Int) async throws {
+        let rig = try Rig()
+        let nodes = try await rig.found()
+        let handles = try await hostEverywhere("blobs", on: nodes) { Blobs(actorSystem: $0) }
+        rig.hosts.changeFaults(of: host) { $0.registration_bytes_max = 1 << 20 }
+        let view = nodes[0].membership.view.number
+        let bytes = Blob.pattern(5_000_001, host)
+        _ = try await handles[0].read("", handles[0].makeBlob(bytes), keeping: false)
+        for handle in handles { #expect(try await handle.all() == [Blob(bytes).digest]) }
+        #expect(nodes[host - 1].membership.rdmaCounts?.registrations == 0 && nodes[0].membership.view.number == view)
+        await leave(nodes)
+    }
+
+    @Test(
+        "Updates have the right results although the devices reorder their writes", .enabled(if: !RDMAHosts.areEmulated)
+    )
+    func reordering() async throws {
+        let rig = try Rig()
+        let nodes = try await rig.found()
+        let ledgers = try await hostLedger(on: nodes)
+        let view = nodes[0].membership.view.number
+        let reordering = Task {
+            // Each round places the writes that were kept back, and keeps the next writes back.
+            repeat {
+                for host in 1...3 { rig.hosts.changeFaults(of: host) { $0.reorders = true } }
+            } while await sleepUnlessCancelled(for: .milliseconds(1))
+            for host in 1...3 { rig.hosts.changeFaults(of: host) { $0.reorders = false } }
+        }
+        for number in 1...150 { #expect(try await ledgers[number % 3].deposit(1, to: "x") == number) }
+        reordering.cancel()
+        await reordering.value
+        #expect(nodes[0].membership.view.number == view)
         await leave(nodes)
     }
 }

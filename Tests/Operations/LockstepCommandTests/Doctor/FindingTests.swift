@@ -39,10 +39,8 @@ struct FindingTests {
 
     @Test("A low limit of locked memory is a bad finding, except for root")
     func lockedMemory() {
-        #expect(Finding.lockedMemory(limit: 8 << 20, isRoot: false).grade == .bad)
-        #expect(Finding.lockedMemory(limit: 8 << 20, isRoot: true).grade == .good)
-        #expect(Finding.lockedMemory(limit: 1 << 34, isRoot: false).grade == .good)
-        #expect(Finding.lockedMemory(limit: .max, isRoot: false).grade == .good)
+        #expect(Finding.lockedMemory { $0 <= 8 << 20 }.grade == .bad)
+        #expect(Finding.lockedMemory { $0 <= 1 << 34 }.grade == .good)
     }
 
     @Test("The doctor lists each RDMA port with its recommended address")

@@ -19,14 +19,14 @@ struct NodeResources: Sendable {
             try NodeFabric.checkKernel()
             region = try SharedMemoryRegion(
                 name: "lockstep-\(configuration.cluster)-\(configuration.name)", size: configuration.regionBytes,
-                pollers: homes.count
+                pollers: homes.count,
+                homes: Dictionary(uniqueKeysWithValues: zip(0..., homes)).compactMapValues(\.numaNode)
             )
             // The catalogue's part comes first in every region, so that all members know where it is.
             let place = try GroupPlace.allocate(in: region, ringSize: CatalogueGroup.ringSize)
             precondition(place == .catalogue, "the first allocations of every region must be the catalogue's")
             layout = Self.layout(at: try region.allocate(Self.layout(at: 0).size))
             words = BulkLayout(start: try region.allocate(BulkLayout(start: 0).size))
-            precondition(region.usedBytes <= Extent.size, "a view change must not wait for a peer to pin an extent")
         } catch {
             throw LockstepError(.unsupportedHost, error.description, cause: error)
         }

@@ -29,11 +29,11 @@ extension Group {
         _ fill: (UnsafeMutableRawBufferPointer) throws -> Void
     ) throws -> Blob {
         if case .member(let channel) = way, count >= channel.queue.payloadMax / 2, count <= channel.valueLimit.bytes,
-            channel.queue.clock == nil, let loan = channel.current.queue.bulk?.pool.lend(count)
+            count <= channel.queue.spreadBytesMax, let loan = channel.current.queue.bulk?.pool.lend(count)
         {
             loan.envelope.shares = shares()
             try fill(loan.envelope.content)
-            return Blob(loan.bytes[Envelope.margin..<Envelope.margin + count])
+            return Blob(loan.content)
         }
         guard (0...ValueLimit.range.upperBound).contains(count), let memory = ZeroedMemory(count: count) else {
             throw LockstepError(

@@ -1,75 +1,49 @@
 import DequeModule
 import LockstepFabric
 
-/// The unit that a ``BlockLink`` carries.
-struct BlockFrame {
-    static let headSize = 64
-
-    enum Kind: UInt8 {
-        case block = 1
-        /// Tells the origin that a receiver has all its bytes.
-        case complete
-        /// Tells a receiver that the message will get no position.
-        case withdrawn
-    }
-
-    let kind: Kind
-    /// The ``BulkDescriptor/id`` of the message.
-    let id: UInt64
-    var origin = Peer(0)
-    /// The nodes that get this block, without the origin.
-    var receivers = PeerSet()
-    /// See ``BinomialPipeline/trees``.
-    var tree = 0
-    /// The size of the whole message.
-    var size = 0
-    /// The number of the message's bytes that each receiver gets.
-    var expected = 0
-    /// The offsets of the block in the message.
-    var range = 0..<0
-
-    fileprivate var words: [UInt64] {
-        let first = UInt64(kind.rawValue) | UInt64(origin.index) << 8 | UInt64(tree) << 16
-        return [first, id, receivers.bits] + [size, expected, range.lowerBound, range.upperBound].map(UInt64.init)
-    }
-}
-
-extension BlockFrame {
-    /// Reads a head; nil if no correct peer writes it.
-    fileprivate init?(_ head: UnsafeRawBufferPointer, blockBytes: Int) {
-        func word(_ index: Int) -> UInt64 { head.load(fromByteOffset: 8 * index, as: UInt64.self) }
-        let first = word(0)
-        let origin = Int(head[1])
-        let size = Int(clamping: word(3))
-        let start = Int(clamping: word(5))
-        let end = Int(clamping: word(6))
-        guard let kind = Kind(rawValue: UInt8(truncatingIfNeeded: first)), origin < Peer.countMax,
-            size <= 2 * ValueLimit.range.upperBound, start <= end, end <= size, end - start <= blockBytes
-        else { return nil }
-        self.init(
-            kind: kind, id: word(1), origin: Peer(origin), receivers: PeerSet(bits: word(2)),
-            tree: Int(first >> 16 & 0xFF), size: size, expected: Int(clamping: word(4)), range: start..<end)
-    }
-}
-
 /// An ordered stream of frames to and from one member of another host, for one view.
 ///
 /// The sender writes a frame into the next slot of a window in its region, and pushes it before the counter that covers it. A slot is
 /// used again when the peer's counter says that the frame was taken. The counters carry the view's number.
+///
+/// If the fabric has a ``BlockChannel`` to the peer, the slots carry only the heads of blocks. The link offers each message to the peer, learns
+/// the address of the peer's buffer, and lets the device write the blocks there.
 struct BlockLink {
     private static let countBits: UInt64 = 40
     /// The count of sent frames with which a node says that it has closed its links.
     private static let closed = 1 << Int(countBits) - 1
 
+    /// The blocks of one message that this node passes to the peer.
+    private struct Outgoing {
+        enum Way {
+            case slots
+            case offered
+            case placed(from: PinnedBuffer, at: RemoteAddress)
+        }
+
+        let id: UInt64
+        let message: MessageBytes
+        /// True if the peer has got an offer, and so needs an end.
+        let isOffered: Bool
+        var way: Way
+        var frames: Deque<BlockFrame> = []
+        /// True once no further block will be added.
+        var isWhole = false
+
+        var hasSendable: Bool { if case .offered = way { false } else { !frames.isEmpty } }
+    }
+
     let peer: Peer
+    let channel: (any BlockChannel)?
+    private let view: UInt64
     private let me: Peer
     private let layout: BulkLayout
     private let peerRegion: PeerRegion
     private let tag: UInt64
     /// The frames that wait for a slot. Those without bytes go first.
     private var notices: Deque<BlockFrame> = []
-    /// The blocks of each message. The messages take turns, so that a short one does not wait for a long one.
-    private var blocks: Deque<(id: UInt64, message: SharedBytes, frames: Deque<BlockFrame>)> = []
+    /// The messages take turns, so that a short one does not wait for a long one.
+    private var outgoing: Deque<Outgoing> = []
     /// The number of frames that were sent to the peer.
     private var sent = 0
     /// The number of the peer's frames that were taken.
@@ -81,7 +55,10 @@ struct BlockLink {
         self.layout = layout
         peerRegion = fabric.peerRegion(of: peer)
         self.peer = peer
+        self.view = view
         tag = view << Self.countBits
+        channel = fabric.blockChannel(to: peer)
+        if channel?.exposures.isEmpty == false { add(BlockFrame(kind: .inquiry, id: 0)) }
     }
 
     /// Returns the size of one peer's slots.
@@ -96,27 +73,65 @@ struct BlockLink {
 
     // MARK: - Sending
 
-    var hasWaiting: Bool { !notices.isEmpty || !blocks.isEmpty }
+    var hasWaiting: Bool { !notices.isEmpty || outgoing.contains(where: \.hasSendable) }
 
     /// The number of frames that the peer has not taken yet.
     var inFlight: Int { sent - min(sent, count(at: layout.taken(from: me))) }
 
     mutating func add(_ frame: BlockFrame) { notices.append(frame) }
 
-    mutating func add(_ frame: BlockFrame, of message: SharedBytes) {
-        guard let place = blocks.firstIndex(where: { $0.id == frame.id }) else {
-            return blocks.append((frame.id, message, [frame]))
-        }
-        blocks[place].frames.append(frame)
+    mutating func add(_ frame: BlockFrame, of message: MessageBytes) {
+        if let place = place(of: frame.id) { return outgoing[place].frames.append(frame) }
+        let isOffered = channel.map { message.pin?.isPinned(by: $0.pinner) == true } == true
+        if isOffered { add(frame.notice(.offer)) }
+        outgoing.append(
+            Outgoing(
+                id: frame.id, message: message, isOffered: isOffered, way: isOffered ? .offered : .slots,
+                frames: [frame]))
+    }
+
+    private func place(of id: UInt64) -> Int? { outgoing.firstIndex { $0.id == id } }
+
+    /// Takes the peer's answer to an offer.
+    mutating func noteAcceptance(_ frame: BlockFrame) {
+        guard let place = place(of: frame.id), let pin = outgoing[place].message.pin else { return }
+        outgoing[place].way = frame.target.map { .placed(from: pin, at: $0) } ?? .slots
+    }
+
+    /// Notes that all blocks of a message have been added.
+    mutating func finish(_ id: UInt64) {
+        guard let place = place(of: id) else { return }
+        outgoing[place].isWhole = true
+        if outgoing[place].frames.isEmpty { drop(id) }
     }
 
     /// Drops the waiting blocks of a message.
-    mutating func drop(_ id: UInt64) { blocks.removeAll { $0.id == id } }
+    mutating func drop(_ id: UInt64) {
+        guard let place = place(of: id), outgoing.remove(at: place).isOffered else { return }
+        add(BlockFrame(kind: .end, id: id))
+    }
 
-    private mutating func takeBlock() -> (frame: BlockFrame, message: SharedBytes)? {
-        guard var next = blocks.popFirst(), let frame = next.frames.popFirst() else { return nil }
-        if !next.frames.isEmpty { blocks.append(next) }
-        return (frame, next.message)
+    /// Takes the next block, and returns it with the bytes for its slot. A placed block is written here.
+    private mutating func takeBlock() -> (frame: BlockFrame, payload: SharedBytes?)? {
+        guard let place = outgoing.firstIndex(where: \.hasSendable) else { return nil }
+        var frame = outgoing[place].frames[0]
+        let rest = frame.range
+        let bytes = outgoing[place].message.bytes
+        if case .placed(let pin, let target) = outgoing[place].way {
+            guard channel?.write(bytes[rest].buffer, of: pin, to: target.advanced(by: rest.lowerBound)) == true else {
+                return nil
+            }
+            frame.kind = .placedBlock
+        } else {
+            frame.kind = .block
+            frame.range = rest.prefix(layout.blockBytes)
+        }
+        var message = outgoing.remove(at: place)
+        message.frames[0].range = frame.range.upperBound..<rest.upperBound
+        if message.frames[0].range.isEmpty { message.frames.removeFirst() }
+        outgoing.append(message)
+        if message.isWhole { finish(message.id) }
+        return (frame, frame.kind == .block ? bytes[frame.range] : nil)
     }
 
     /// Pushes the next frame if it has a slot. Returns false if it has pushed nothing.
@@ -125,7 +140,8 @@ struct BlockLink {
     mutating func sendNext(mayBeBlock: Bool, through window: Int, on fabric: any Fabric) -> Bool {
         guard inFlight < layout.window else { return false }
         let block = notices.isEmpty && mayBeBlock ? takeBlock() : nil
-        guard let frame = block?.frame ?? notices.popFirst() else { return false }
+        guard var frame = block?.frame ?? notices.popFirst() else { return false }
+        frame.blocksBefore = channel?.written ?? 0
         let region = fabric.region
         let start = window + slot(sent)
         if sent == 0 {
@@ -133,8 +149,8 @@ struct BlockLink {
             fabric.push(layout.frames(for: peer)..<layout.frames(for: peer) + 8, to: PeerSet([peer]))
         }
         frame.words.withUnsafeBytes { region.write($0, at: start) }
-        block?.message[frame.range].withUnsafeBytes { region.write($0, at: start + BlockFrame.headSize) }
-        fabric.push(start..<start + BlockFrame.headSize + (frame.range.count + 7) & ~7, to: PeerSet([peer]))
+        block?.payload?.withUnsafeBytes { region.write($0, at: start + BlockFrame.headSize) }
+        fabric.push(start..<start + BlockFrame.headSize + (frame.payloadSize + 7) & ~7, to: PeerSet([peer]))
         sent += 1
         return true
     }
@@ -142,7 +158,7 @@ struct BlockLink {
     /// Drops the waiting frames, and tells the peer that no more will come.
     mutating func close(on fabric: any Fabric) {
         notices = []
-        blocks = []
+        outgoing = []
         sent = Self.closed
         _ = publish(on: fabric)
     }
@@ -164,17 +180,36 @@ struct BlockLink {
 
     var hasArrivals: Bool { count(at: layout.sent(to: me)) > taken }
 
-    /// Takes the next frame. Its bytes are valid until ``publish(on:)``. A frame that no correct peer writes is dropped.
+    /// Takes the next frame, once the blocks before it have arrived. Its bytes are valid until ``publish(on:)``. A frame that no correct peer
+    /// writes is dropped.
     mutating func takeNext() -> (frame: BlockFrame, bytes: UnsafeRawBufferPointer)? {
-        guard case let arrived = count(at: layout.sent(to: me)), arrived > taken, arrived != Self.closed else {
+        guard hasArrivals, !isClosedByPeer else { return nil }
+        let window = Int(clamping: peerRegion.loadAcquiring(layout.frames(for: me)))
+        guard window % 8 == 0, window <= peerRegion.size - Self.windowBytes(layout),
+            case let start = window + slot(taken) + BlockFrame.headSize,
+            let frame = BlockFrame(peerRegion.bytes(start - BlockFrame.headSize..<start), payloadMax: layout.blockBytes)
+        else {
+            taken += 1
             return nil
         }
-        defer { taken += 1 }
-        let window = Int(clamping: peerRegion.loadAcquiring(layout.frames(for: me)))
-        guard window % 8 == 0, window <= peerRegion.size - Self.windowBytes(layout) else { return nil }
-        let start = window + slot(taken) + BlockFrame.headSize
-        return BlockFrame(peerRegion.bytes(start - BlockFrame.headSize..<start), blockBytes: layout.blockBytes).map {
-            ($0, peerRegion.bytes(start..<start + $0.range.count))
-        }
+        guard frame.blocksBefore <= channel?.arrived ?? 0 else { return nil }
+        taken += 1
+        return (frame, peerRegion.bytes(start..<start + frame.payloadSize))
     }
+
+    /// Answers the peer's offer of a message. The buffer stays exposed until the peer ends the message, even if the view ends first: a
+    /// write must neither find the buffer unpinned, which would break the link, nor find another message there.
+    ///
+    /// - Parameter message: This node's buffer for the message; nil if it has none.
+    mutating func accept(_ id: UInt64, into message: MessageBytes?) {
+        var acceptance = BlockFrame(kind: .acceptance, id: id)
+        if let channel, let message, let pin = message.pin, pin.isPinned(by: channel.pinner) {
+            channel.exposures.append(BlockExposure(message: id, view: view, owner: message))
+            acceptance.target = pin.target(of: message.bytes.buffer)
+        }
+        add(acceptance)
+    }
+
+    /// Lets go of the buffers that the peer no longer writes.
+    func noteEnd(of id: UInt64) { channel?.exposures.removeAll { $0.message == id || $0.view < view } }
 }

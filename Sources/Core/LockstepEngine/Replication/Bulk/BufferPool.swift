@@ -46,10 +46,18 @@ package final class BufferPool: Sendable {
         var id: UInt64 { lent.id }
         fileprivate var slot: Int { lent.slot }
 
+        var content: SharedBytes { bytes[Envelope.margin..<Envelope.margin + envelope.content.count] }
+
         /// The content with its margins.
         var bytes: SharedBytes {
             SharedBytes(buffer: UnsafeRawBufferPointer(envelope.memory), owner: envelope, isPooled: true)
         }
+    }
+
+    /// A loan that a device can read and write.
+    struct PinnedLoan: Sendable {
+        let loan: Loan
+        let pin: PinnedBuffer
     }
 
     /// The owner of the memory of a ``Loan``.
@@ -74,6 +82,8 @@ package final class BufferPool: Sendable {
         let size: Int
         /// Nil while the memory is being made.
         var block: SharedMemoryBlock?
+        /// The buffer's registration with an RDMA device. It lasts as long as the buffer, because pinning costs as much as copying.
+        var pin: PinnedBuffer?
         /// Nil while the buffer is lent.
         var returnedAt: Int64?
         /// The last message, and the members that may still read it.
@@ -132,14 +142,45 @@ package final class BufferPool: Sendable {
         return Loan(count, of: block, id: buffer.id, at: slot, in: self)
     }
 
-    private func take(_ needed: Int, _ state: inout State) -> (slot: Int, buffer: Buffer)? {
-        // The buffer that was used last comes first, because it is still in the cache.
-        var free = state.buffers.indices.filter { isFree($0, &state) }
-            .sorted { state.returnTime(of: $0) > state.returnTime(of: $1) }
-        if let slot = free.first(where: { (needed...2 * needed).contains(state.buffers[$0]?.size ?? 0) }) {
-            state.buffers[slot]?.returnedAt = nil
-            return state.buffers[slot].map { (slot, $0) }
+    /// Returns a free buffer that a device has pinned already; nil if there is none. The call does not block.
+    func lendPinned(_ count: Int, by pinner: any BufferPinner) -> PinnedLoan? {
+        let found = state.withLock { state in
+            let pinned = freeSlots(&state).filter { state.buffers[$0]?.pin?.isPinned(by: pinner) == true }
+            return takeFitting(count + 2 * Envelope.margin, among: pinned, &state)
         }
+        guard let (slot, buffer) = found, let block = buffer.block, let pin = buffer.pin else { return nil }
+        return PinnedLoan(loan: Loan(count, of: block, id: buffer.id, at: slot, in: self), pin: pin)
+    }
+
+    /// Returns the registration of a lent buffer; nil if its memory cannot be locked. The first call for a buffer blocks.
+    func pin(_ loan: Loan, by pinner: any BufferPinner) -> PinnedBuffer? {
+        guard let buffer = state.withLock({ $0.buffers[loan.slot] }), let block = buffer.block else {
+            preconditionFailure("a lent buffer must stay in its slot")
+        }
+        if let pin = buffer.pin, pin.isPinned(by: pinner) { return pin }
+        let pin = pinner.pin(block)
+        state.withLock { $0.buffers[loan.slot]?.pin = pin }
+        return pin
+    }
+
+    /// Returns the slots of the free buffers. The buffer that was used last comes first, because it is still in the cache.
+    private func freeSlots(_ state: inout State) -> [Int] {
+        state.buffers.indices.filter { isFree($0, &state) }.sorted {
+            state.returnTime(of: $0) > state.returnTime(of: $1)
+        }
+    }
+
+    private func takeFitting(_ needed: Int, among slots: [Int], _ state: inout State) -> (slot: Int, buffer: Buffer)? {
+        guard let slot = slots.first(where: { (needed...2 * needed).contains(state.buffers[$0]?.size ?? 0) }) else {
+            return nil
+        }
+        state.buffers[slot]?.returnedAt = nil
+        return state.buffers[slot].map { (slot, $0) }
+    }
+
+    private func take(_ needed: Int, _ state: inout State) -> (slot: Int, buffer: Buffer)? {
+        var free = freeSlots(&state)
+        if let found = takeFitting(needed, among: free, &state) { return found }
         // Messages whose sizes differ by less than an eighth can share buffers.
         let step = max(Envelope.margin, 1 << (Int.bitWidth - needed.leadingZeroBitCount) / 16)
         let buffer = Buffer(size: (needed + step - 1) / step * step)

@@ -8,13 +8,21 @@ package struct BulkLayout: Sendable {
     let peers: Int
     /// The most buffers in a pool.
     let buffers: Int
-    /// The most bytes of a message in one frame.
+    /// The most bytes of a message in one slot.
     let blockBytes: Int
+    /// The most bytes of a message in one write of a ``BlockChannel``: 2 MiB by default, which 100 Gb/s carry in 170 µs.
+    var placedBlockBytes: Int { 32 * blockBytes }
+    /// The most bytes that a durable group spreads at once: 8 MiB by default, with room for a call's other arguments. They are one entry of
+    /// the log, and other updates wait while that entry is copied and written.
+    let entryBytes: Int
     /// The most frames on their way to one peer, and the most blocks on their way to all peers together.
     let window: Int
 
-    package init(start: Int, peers: Int = Peer.countMax, buffers: Int = 64, blockBytes: Int = 1 << 16, window: Int = 8)
-    {
+    package init(
+        start: Int, peers: Int = Peer.countMax, buffers: Int = 64, blockBytes: Int = 1 << 16, window: Int = 8,
+        entryBytes: Int = 8 << 20 + 2 * Envelope.margin
+    ) {
+        self.entryBytes = entryBytes
         self.start = start
         self.peers = peers
         self.buffers = buffers

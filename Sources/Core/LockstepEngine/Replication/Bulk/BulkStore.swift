@@ -31,6 +31,11 @@ package final class BulkStore: Sendable {
         let range: Range<Int>
 
         var bytes: SharedBytes { loan.bytes[range] }
+
+        /// The message for its sender, who may change it until it is spread.
+        var bytesToWrite: UnsafeMutableRawBufferPointer {
+            UnsafeMutableRawBufferPointer(rebasing: loan.envelope.memory[range])
+        }
     }
 
     /// Runs a closure with the relay of a view on the first poller, unless that view is over.
@@ -50,6 +55,8 @@ package final class BulkStore: Sendable {
         var windows: [Peer: Int] = [:]
         var mesh: (any MeshPort)?
         var relaying: Relaying?
+        /// The device that writes blocks in the present view; nil if all blocks travel in slots.
+        var pinner: (any BufferPinner)?
     }
 
     /// The longest wait for a member to map a buffer.
@@ -99,13 +106,13 @@ package final class BulkStore: Sendable {
         let id = randomNumber() | 1
         let mapped = PendingReply(onCancel: .ends)
         let received = PendingReply(onCancel: .ends)
-        let present = state.withLock { state -> (near: PeerSet, relaying: Relaying?)? in
+        let present = state.withLock { state -> (near: PeerSet, relaying: Relaying?, pinner: (any BufferPinner)?)? in
             guard let present = state.present, present.view == view else { return nil }
             state.messages[id] = (message.bytes, view)
             state.waiting[id] = [mapped, received]
-            return (present.near, state.relaying)
+            return (present.near, state.relaying, state.pinner)
         }
-        guard let (near, relaying) = present else { return (nil, .viewEnded) }
+        guard let (near, relaying, pinner) = present else { return (nil, .viewEnded) }
         let far = replicas.filter { !near.contains($0.peer) }
         var value: Value?
         defer {
@@ -121,7 +128,7 @@ package final class BulkStore: Sendable {
         if injectedBug == .reuseEarly { pool.withdraw(message.loan) }
         if far.isEmpty || injectedBug == .orderEarly { received.succeed(Outcome.everywhere) }
         if !far.isEmpty {
-            let bytes = message.bytes
+            let bytes = MessageBytes(bytes: message.bytes, pin: pinner.flatMap { pool.pin(message.loan, by: $0) })
             let transfers = Self.transfers(of: message, to: far)
             relaying?(view) { $0.send(bytes, as: id, transfers, reply: received) }
         }
@@ -190,6 +197,21 @@ package final class BulkStore: Sendable {
         return bytes
     }
 
+    /// Makes and pins a buffer on another thread, because that takes a twentieth of a second for 100 MB.
+    ///
+    /// - Parameter body: Runs with the relay unless the view is over. It gets nil if the pool is used up, or if the memory cannot be locked.
+    func prepareBuffer(
+        ofBytes count: Int, pinnedBy pinner: any BufferPinner, in view: UInt64,
+        then body: @escaping @Sendable (BlockRelay, BufferPool.PinnedLoan?) -> Void
+    ) {
+        BlockingThread.run(named: "lockstep-pin") { [pool, relaying = state.withLock(\.relaying)] in
+            let buffer = pool.lend(count).flatMap { loan in
+                pool.pin(loan, by: pinner).map { BufferPool.PinnedLoan(loan: loan, pin: $0) }
+            }
+            relaying?(view) { body($0, buffer) }
+        }
+    }
+
     /// Keeps a message whose blocks have all arrived.
     func keep(_ bytes: SharedBytes, as id: UInt64, in view: UInt64) {
         state.withLock { $0.messages[id] = (bytes, view) }
@@ -233,7 +255,9 @@ package final class BulkStore: Sendable {
         let others = view.members.map(\.peer).filter { $0 != view.me.peer }
         let near = others.filter(fabric.sharesMemory)
         pool.enter(view, Dictionary(uniqueKeysWithValues: near.map { ($0, fabric.peerRegion(of: $0)) }))
+        let pinner = others.compactMap { fabric.blockChannel(to: $0)?.pinner }.first
         state.withLock {
+            $0.pinner = pinner
             $0.present = (view.number, PeerSet(near))
             $0.relaying = relaying
         }

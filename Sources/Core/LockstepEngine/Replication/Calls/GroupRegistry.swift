@@ -141,7 +141,7 @@ package final class GroupRegistry: Sendable {
             group: group, groupIndex: groupIndex, ringSize: ringSize, poller: poller, region: region,
             catalogue: catalogueQueue,
             changesKept: options.changesKept, clock: options.durability == .inMemory ? nil : clock, parts: parts,
-            bulk: options.durability == .inMemory ? pollers.bulk : nil, trustsLease: configuration.reads == .leased
+            bulk: pollers.bulk, trustsLease: configuration.reads == .leased
         )
     }
 

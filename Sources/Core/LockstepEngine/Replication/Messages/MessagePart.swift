@@ -20,11 +20,23 @@ struct MessagePart {
     /// its last part, so that the IDs of that sender's calls stay valid.
     var isExtra = false
 
-    init(id: UInt64, of message: UnsafeRawBufferPointer, _ range: Range<Int>) {
+    /// Creates the part that is all of a message.
+    init(id: UInt64, of message: UnsafeRawBufferPointer) {
+        self.init(id: id, offset: 0, size: message.count, bytes: message)
+    }
+
+    private init(id: UInt64, offset: Int, size: Int, bytes: UnsafeRawBufferPointer) {
         self.id = id
-        offset = range.lowerBound
-        size = message.count
-        bytes = UnsafeRawBufferPointer(rebasing: message[range])
+        self.offset = offset
+        self.size = size
+        self.bytes = bytes
+    }
+
+    /// Returns the part of the same message that has some of this part's bytes.
+    func piece(_ range: Range<Int>) -> MessagePart {
+        MessagePart(
+            id: id, offset: offset + range.lowerBound, size: size, bytes: UnsafeRawBufferPointer(rebasing: bytes[range])
+        )
     }
 
     /// Reads a part; nil for any other message.
@@ -67,6 +79,6 @@ struct MessagePart {
 
     /// Returns the message that makes the replicas drop the parts with an ID.
     static func withdrawal(of id: UInt64, kind: CallHeader.Kind = .part) -> CallArguments {
-        MessagePart(id: id, of: UnsafeRawBufferPointer(start: nil, count: 0), 0..<0).message(of: CallHeader(kind))
+        MessagePart(id: id, of: UnsafeRawBufferPointer(start: nil, count: 0)).message(of: CallHeader(kind))
     }
 }

@@ -295,7 +295,9 @@ package final class PollerLoop {
     private func hasNews(_ engine: ThreadBound<GroupEngine>.Place) -> Bool {
         if engine.value.hasNews { return true }
         guard spinner.value.core != nil else { return false }
+        let mustPoll = fabric.hasRDMAPeers
         for _ in 0..<looksAtOnce / looksBetweenWork where !poller.isWorkLeft {
+            if mustPoll { fabric.poll() }
             if engine.value.seesNews(looks: looksBetweenWork) { return true }
         }
         return false

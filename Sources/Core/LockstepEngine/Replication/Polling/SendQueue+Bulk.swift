@@ -1,13 +1,17 @@
 import LockstepProtocol
 import Synchronization
 
-// A large update of a group in memory is spread first, and ordered afterwards.
+// A large update is spread first, and ordered afterwards.
 extension SendQueue {
+    /// The most bytes that are spread at once. A longer update is spread in parts of this size.
+    var spreadBytesMax: Int { if clock != nil, let bulk { bulk.layout.entryBytes } else { .max } }
+
     /// Sends a large update, and returns the reply to it; nil if it has to travel in parts.
-    nonisolated(nonsending) func sendInBulk(_ message: CallArguments, for caller: Caller, through bulk: BulkStore)
-        async throws -> PendingReply?
+    nonisolated(nonsending) func sendInBulk(_ message: CallArguments, for caller: Caller) async throws -> PendingReply?
     {
-        guard let header = message.withBytes(CallHeader.init), header.kind.isUpdate else { return nil }
+        guard let bulk, message.byteCount <= spreadBytesMax, let header = message.withBytes(CallHeader.init),
+            header.kind.isUpdate
+        else { return nil }
         try message.withBytes(unavailableMethods.check)
         var staged: BulkStore.Staged?
         var views = Set<UInt64>()
@@ -17,6 +21,7 @@ extension SendQueue {
                 // Each view begins the transfer again. Parts go on where they were, so they get through a series of views.
                 views.insert(view)
                 guard views.count <= 2, let receivers, let whole = staged ?? bulk.stage(message) else { return nil }
+                if staged == nil { clock?.stamp(whole.bytesToWrite) }
                 staged = whole
                 let (reply, outcome) = try await bulk.spread(whole, to: receivers, in: view, by: caller.deadline) {
                     try await send($0.message(of: header), for: message, onlyIn: view, caller)

@@ -9,19 +9,25 @@ extension SendQueue {
         try await budget.take(size, by: caller.deadline)
         defer { budget.giveBack(size) }
         let id = randomNumber()
-        let step = payloadMax - MessagePart.overhead
         let header = message.withBytes(CallHeader.init) ?? CallHeader(.call)
-        func part(at offset: Int) -> CallArguments {
-            message.withBytes { MessagePart(id: id, of: $0, offset..<min(offset + step, size)).message(of: header) }
-        }
+        // The parts of a durable update are spread, until one of them has to take the ring.
+        var isSpreading = header.kind.isUpdate && size > spreadBytesMax
         var offset = 0
         do {
-            while offset + step < size {
-                try Task.checkCancellation()
-                try await send(part(at: offset), for: .posting(deadline: caller.deadline))
-                offset += step
+            while true {
+                let end = min(size, offset + (isSpreading ? spreadBytesMax : payloadMax) - MessagePart.overhead)
+                let part = message.withBytes { MessagePart(id: id, of: $0).piece(offset..<end).message(of: header) }
+                let waiting = end == size ? caller : .posting(deadline: caller.deadline)
+                if end < size { try Task.checkCancellation() }
+                let sent =
+                    try await part.byteCount > payloadMax ? sendInBulk(part, for: waiting) : send(part, for: waiting)
+                guard let reply = sent else {
+                    isSpreading = false
+                    continue
+                }
+                guard end < size else { return reply }
+                offset = end
             }
-            return try await send(part(at: offset), for: caller)
         } catch {
             // If this cannot be sent, the node has lost its replica, and the others drop its parts anyway.
             if offset > 0 { Task { try await send(MessagePart.withdrawal(of: id, kind: header.kind), for: .none) } }

@@ -273,7 +273,7 @@ package final class SendQueue: Sendable {
     {
         if let reply = try trySend(message, for: caller) { return reply }
         if let parts, needsParts(message) {
-            if let bulk, let reply = try await sendInBulk(message, for: caller, through: bulk) { return reply }
+            if let reply = try await sendInBulk(message, for: caller) { return reply }
             return try await sendInParts(message, for: caller, within: parts)
         }
         return try await send(message, for: caller, withRoomBy: caller.deadline)

@@ -8,11 +8,12 @@ final class MessageBuffer {
 
     deinit { messages.deallocate() }
 
-    /// Takes the deliverable messages, up to ``capacity``.
+    /// Takes the deliverable messages, up to a number of at most ``capacity``.
     func take(
-        from core: inout OrderedMulticast
+        from core: inout OrderedMulticast, upTo count: Int = capacity
     ) throws(ProtocolError) -> UnsafeBufferPointer<OrderedMulticast.Message> {
-        UnsafeBufferPointer(rebasing: messages[..<(try core.take(into: messages))])
+        UnsafeBufferPointer(
+            rebasing: messages[..<(try core.take(into: UnsafeMutableBufferPointer(rebasing: messages[..<count])))])
     }
 
     /// Takes the next message if `mayTake` accepts it.

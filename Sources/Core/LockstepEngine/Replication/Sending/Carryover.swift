@@ -31,14 +31,20 @@ struct Carryover {
     /// Appends a large update as parts, which are encoded when they are taken.
     mutating func append(_ whole: SharedBytes, inPartsOf step: Int, waiting: InFlight?) {
         let id = randomNumber()
-        for start in stride(from: 0, to: whole.count, by: step) {
-            let range = start..<min(start + step, whole.count)
+        let count = whole.withUnsafeBytes { Self.part(of: $0, id: id).bytes.count }
+        for start in stride(from: 0, to: count, by: step) {
+            let range = start..<min(start + step, count)
             messages.append(
                 Message(
                     length: MessagePart.overhead + range.count,
-                    waiting: range.upperBound == whole.count ? waiting : nil,
+                    waiting: range.upperBound == count ? waiting : nil,
                     part: (id, whole, range)))
         }
+    }
+
+    /// Returns a large update as one part. It is a part already if it was spread as a part of a longer update.
+    private static func part(of update: UnsafeRawBufferPointer, id: UInt64) -> MessagePart {
+        MessagePart(update) ?? MessagePart(id: id, of: update)
     }
 
     mutating func append(contentsOf other: Carryover) {
@@ -77,8 +83,9 @@ struct Carryover {
             let message = messages.removeFirst()
             if let (id, whole, range) = message.part {
                 whole.withUnsafeBytes { bytes in
-                    var part = MessagePart(id: id, of: bytes, range)
-                    part.isExtra = !part.isLast
+                    let all = Self.part(of: bytes, id: id)
+                    var part = all.piece(range)
+                    part.isExtra = range.upperBound < all.bytes.count
                     part.message(of: CallHeader(bytes) ?? CallHeader(.call)).withBytes { body(index, $0) }
                 }
             } else {

@@ -1,0 +1,64 @@
+import CLockstep
+import DequeModule
+
+/// The blocks of large messages to and from one peer. They have a connection of their own, so that no small update waits behind them.
+///
+/// Each block is one waking write. Its completion at the receiver says that all its bytes are in memory, also under relaxed ordering.
+final class VerbsBlocks: BlockChannel {
+    private let connection: VerbsConnection
+    private let queue: VerbsSendQueue
+    private let port: VerbsPort
+    /// The buffers of the writes that have not completed, oldest first. The device may read them until then.
+    private var sources: Deque<PinnedBuffer> = []
+    private(set) var arrived: UInt64 = 0
+    var exposures: [BlockExposure] = []
+
+    init(_ memory: VerbsMemory) {
+        connection = memory.blockConnection
+        queue = VerbsSendQueue(connection, of: memory)
+        port = memory.port
+    }
+
+    var pinner: any BufferPinner { port }
+
+    var written: UInt64 { queue.posted }
+
+    func write(_ bytes: UnsafeRawBufferPointer, of buffer: PinnedBuffer, to target: RemoteAddress) -> Bool {
+        guard queue.makeRoom() else { return false }
+        sources.append(buffer)
+        queue.post(bytes, key: buffer.localKey, to: target, waking: true)
+        return true
+    }
+
+    func poll() {
+        if !exposures.isEmpty { arrived += UInt64(connection.takeWakes()) }
+        guard !sources.isEmpty else { return }
+        queue.takeCompletions()
+        sources.removeFirst(sources.count - Int(queue.posted - queue.completed))
+    }
+
+    /// Lets the next block wake the thread. Returns false if a write may yet fail, which the thread must notice.
+    func prepareToPark() -> Bool {
+        if !exposures.isEmpty, connection.arm() { poll() }
+        return queue.isIdle
+    }
+
+    /// Stops all writes in both directions.
+    func fence() { connection.fence() }
+}
+
+extension VerbsPort: BufferPinner {
+    package func pin(_ block: SharedMemoryBlock) -> PinnedBuffer? {
+        do {
+            let (registration, keys) = try VerbsHandle.memory(
+                block.bytesToWrite(0..<block.size), of: block, in: domain, for: .unorderedWrites)
+            counters.addRegistration()
+            return PinnedBuffer(
+                by: self, localKey: keys.local, remoteKey: keys.remote,
+                registration: monitor.releasingOnOwnThread(registration))
+        } catch {
+            monitor.reportOnce(pinFailure: error.description)
+            return nil
+        }
+    }
+}
