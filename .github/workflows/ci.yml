@@ -47,7 +47,7 @@ jobs:
         checks:
           - test tls documents verbs models fuzz swift-syntax package
           - seeds measurements system samples upgrade monitoring page namespaces mirror deployment soaks
-          - backup files mirror-store store
+          - backup files mirror-store store verbs-store
           - slow storage streams everything
           - python retrieval allocations shop
     steps:

@@ -11,4 +11,5 @@ cluster       nodes on hosts of their own, which restart as under systemd
 faults        slow disks, bad links and throttled processes for such a cluster
 load          paced writers
 history       operations of clients, and the check that they are linearizable
+disturbance   clients that record such a history, and the faults that disturb them
 """

@@ -6,16 +6,13 @@ With several shards, their number changes too.
 import collections
 import contextlib
 import random
-import threading
 import time
-import traceback
 
 import pytest
 
-from harness.history import History
+from harness.disturbance import Clients, disturb
 from harness.namespaces import Network
-from harness.processes import run_lockstep
-from harness.store import NODES, Store, victims_of
+from harness.store import NODES, Store
 
 PEER_PORT = 7400
 
@@ -54,77 +51,6 @@ class StoreOnHosts(Store):
         yield
         for host in self.hosts:
             host.unblock_all()
-
-
-class Clients:
-    """Three clients at each node. A client may lose its connection only because of a fault of its own node."""
-
-    def __init__(self, store):
-        self.store = store
-        self.history = History()
-        self._is_running = True
-        self._disturbed_nodes = set()
-        # For each node, the number of its faults that have ended.
-        self._recoveries = collections.Counter()
-        steps = [self.history.count_and_push, self.history.count_and_push, self.history.take_job]
-        self._threads = [threading.Thread(target=self._run, args=(node, step), daemon=True) for node in NODES for step in steps]
-        for thread in self._threads:
-            thread.start()
-
-    def stop(self):
-        self._is_running = False
-        for thread in self._threads:
-            thread.join()
-
-    @contextlib.contextmanager
-    def expecting_losses(self, killed, silenced):
-        """Excuses lost connections during a `with` block. A quarantine closes the connections of a node that was stopped or cut off."""
-        self._disturbed_nodes = {*killed, *silenced}
-        try:
-            yield
-        except BaseException:
-            self._is_running = False
-            raise
-        # A client may notice only later that its node was killed.
-        self._recoveries.update(killed)
-        self._disturbed_nodes = set()
-
-    def _run(self, node, step):
-        while self._is_running:
-            recoveries = self._recoveries[node]
-            connection = None
-            try:
-                connection = self.store.connect(node)
-                while self._is_running:
-                    step(connection)
-            except OSError as error:
-                is_excused = node in self._disturbed_nodes or recoveries != self._recoveries[node]
-                if connection and not is_excused:
-                    self.history.errors.append(f"node {node} has lost a connection although it was not killed: {error}")
-                time.sleep(0.05)
-            except Exception:
-                self.history.errors.append(f"a client of node {node} has ended: {traceback.format_exc()}")
-                return
-
-
-def disturb(store, clients, draw, faults):
-    """Causes one of the faults, ends it, and returns its name."""
-    node = draw.choice(NODES)
-    fault = draw.choice(faults)
-    if fault == "resize":
-        run_lockstep(f"shards resize store --to {draw.randrange(1, 7)}", settings=store.settings(0), timeout=None)
-    victims = victims_of(fault, node)
-    silence = contextlib.nullcontext()
-    if fault == "stop":
-        silence = store.processes[node].stopped()
-    if fault == "cut":
-        silence = store.cut_off(node)
-    with clients.expecting_losses(killed=victims, silenced=[node] if fault in ("stop", "cut") else []):
-        store.kill(*victims)
-        with silence:
-            time.sleep(draw.uniform(0.05, 1))
-        store.start_all()
-    return fault
 
 
 @pytest.mark.parametrize(

@@ -32,7 +32,7 @@ package final class RDMADevice: Sendable {
             if let port, !port.monitor.hasDeviceFailed { return port }
             let opened = try VerbsPort(
                 choice, own: own, settings: settings,
-                startingThreadsWith: { (try? BlockingThread(name: "lockstep-relay", run: $0)) != nil },
+                startingThreadsWith: BlockingThread.startRelay,
                 report: { [logger, device = choice.port.device] in Self.log($0, of: device, to: logger) })
             do {
                 _ = try BlockingThread(name: "lockstep-events") { [monitor = opened.monitor] in monitor.serve() }

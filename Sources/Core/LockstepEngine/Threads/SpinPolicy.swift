@@ -42,7 +42,7 @@ struct SpinPolicy {
     }
 
     /// The time for which this thread spins after its last work.
-    var spinTime = SpinPolicy.usualSpinTime
+    private var spinTime = SpinPolicy.usualSpinTime
     private var ownership: Ownership?
     private var lastWork: Int64 = 0
     private var hasWorkedSinceParked = false
@@ -51,6 +51,11 @@ struct SpinPolicy {
 
     /// The time at which a parked thread must look again, to give back its core; nil if it owns none.
     var idleDeadline: Int64? { ownership == nil ? nil : lastWork + Self.idleLimit }
+
+    /// Sets the time for which the thread spins after its last work; nil for the time that suits its peers.
+    mutating func setSpinTime(_ time: Int64?, hasRDMAPeers: Bool) {
+        spinTime = time ?? (hasRDMAPeers ? Self.spinTimeOverRDMA : Self.usualSpinTime)
+    }
 
     /// Returns the next step after an idle turn; `hasWorked` is true if there was work since the last step.
     mutating func step(at now: Int64, hasWorked: Bool) -> Step {

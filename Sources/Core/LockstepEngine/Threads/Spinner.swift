@@ -36,7 +36,7 @@ struct Spinner: ~Copyable {
 
     /// Sets the nanoseconds for which the thread spins after its last work; nil for the time that suits its peers.
     mutating func setSpinTime(_ time: Int64?, hasRDMAPeers: Bool) {
-        policy.spinTime = time ?? (hasRDMAPeers ? SpinPolicy.spinTimeOverRDMA : SpinPolicy.usualSpinTime)
+        policy.setSpinTime(time, hasRDMAPeers: hasRDMAPeers)
     }
 
     /// Records that a turn found work.

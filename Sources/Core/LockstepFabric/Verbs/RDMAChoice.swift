@@ -103,7 +103,7 @@ extension RDMAPort {
         case .iWARP:
             throw FabricError(
                 """
-                The RDMA port \(name) is iWARP, which places writes in any order. Switch the adapter to RoCE v2 if it \
+                The RDMA port \(name) is iWARP, which Lockstep cannot connect. Switch the adapter to RoCE v2 if it \
                 has that mode, or use TCP.
                 """)
         case .proprietary:

@@ -41,7 +41,7 @@ package final class TCPMemory: StreamMemory {
     /// - Parameter own: The region of this node, whose thread serves the socket.
     func begin(_ channel: FabricChannel, on socket: sending DirectSocket, of own: SharedMemoryRegion) throws {
         let sockets = try own.sockets(of: channel) { () throws(FabricError) in
-            try FabricSockets { body in (try? BlockingThread(name: "lockstep-relay", run: body)) != nil }
+            try FabricSockets(startingThreadsWith: BlockingThread.startRelay)
         }
         let users = TCPConnection.Users(sockets: sockets, waker: own.waker(of: channel)) { [weak self] in
             self?.close()

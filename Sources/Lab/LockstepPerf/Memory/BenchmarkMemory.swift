@@ -11,6 +11,8 @@ struct BenchmarkMemory: Sendable {
         case arrived, started
         /// The bare ring of the first member.
         case ringStart, ringSize, written, consumed, ended
+        /// The location of a member's pinned buffer, and the blocks that were written into it and taken from it.
+        case blockAddress, blockKey, blocksWritten, blocksTaken
         /// The token, and how often it came back.
         case token, echo
         /// The plain connection to the first member, and the sum of the data that it has sent.

@@ -15,7 +15,7 @@ struct FabricCommand: AsyncParsableCommand {
             The latency is half of the time that a small write takes there and back: of two that look for it all the time, \
             as perftest's ib_write_lat does, and of two that sleep and are woken. The bandwidth is that of large writes, \
             of which many are on their way, as with ib_write_bw. Over shared memory, where nothing is moved, the first \
-            fills them and the second reads them.
+            fills them and the second reads them. Over RDMA, a further row has the blocks of large values, which no thread copies.
 
             \(HostOptions.discussion)
             """
@@ -27,7 +27,7 @@ struct FabricCommand: AsyncParsableCommand {
     @Option(help: "The bytes of a write whose bandwidth is measured: a multiple of 8, up to 4194304.")
     var bulkSize = 1 << 16
 
-    @Option(help: "How long each of the three parts takes, in seconds.")
+    @Option(help: "How long each part takes, in seconds.")
     var seconds = 3.0
 
     @OptionGroup var node: PollerOptions
@@ -72,7 +72,7 @@ struct FabricCommand: AsyncParsableCommand {
         Interruption.watch()
         let members = try SteppedMembers(
             running: FabricMember.name, setup.arguments, count: WriteSetup.members,
-            timeout: .seconds(seconds) * 5 + PerfLimits.answer, over: setup.fabric)
+            timeout: .seconds(seconds) * 6 + PerfLimits.answer, over: setup.fabric)
         let progress = ProgressLine()
         defer { progress.clear() }
         progress.show("Measuring")

@@ -34,6 +34,12 @@ struct FabricFigures {
         Double(writer.writes.messages) * Double(setup.bulkSize) * 1e9 / Double(max(1, writer.nanoseconds))
     }
 
+    /// The bandwidth from buffer to buffer; nil on other fabrics than RDMA.
+    var blockBytesPerSecond: Double? {
+        writer.blocks == 0
+            ? nil : Double(writer.blocks) * Double(setup.bulkSize) * 1e9 / Double(writer.blockNanoseconds)
+    }
+
     /// The bandwidth of the best round.
     var peakBytesPerSecond: Double { Double(writer.peak) }
 
@@ -59,6 +65,7 @@ struct FabricFigures {
             "sleepingLatencyWrites": sleeping.count,
             "bytesPerSecond": bytesPerSecond,
             "peakBytesPerSecond": peakBytesPerSecond,
+            "blockBytesPerSecond": blockBytesPerSecond,
             "writes": writer.writes.messages,
             "requestsPerWrite": requestsPerWrite,
         ]
@@ -78,7 +85,10 @@ struct FabricFigures {
     }
 
     private var deviceRows: [GoalReport.Table.Row] {
-        guard let requests = requestsPerWrite else { return [] }
-        return [("RDMA", "\(requests.fixed(3)) requests for each large write")]
+        guard let requests = requestsPerWrite, let blocks = blockBytesPerSecond else { return [] }
+        return [
+            ("bandwidth, blocks", blocks.asBytesPerSecond),
+            ("RDMA", "\(requests.fixed(3)) requests for each large write"),
+        ]
     }
 }

@@ -33,6 +33,7 @@ struct WriteBench {
             looking = try await measureLatency(.looking, looking)
             sleeping = try await measureLatency(.sleeping, sleeping)
             try await measureBandwidth()
+            try await measureBlocks()
             if round == 0 { (looking, sleeping, figures) = before }
         }
         figures.looking = Percentiles(looking)
@@ -51,6 +52,16 @@ struct WriteBench {
             return WriteLatency(words, place, waiting)
                 .run(part: part, nanoseconds: setup.partNanoseconds, into: histogram)
         }
+    }
+
+    private mutating func measureBlocks() async throws {
+        let part = try await meeting.meet()
+        let result = try await node.runOnPoller(with: memory) { [setup] words, _ in
+            try BlockBandwidth(words, setup)?.run(part: part, nanoseconds: setup.partNanoseconds)
+        }
+        guard let result else { return }
+        figures.blocks += result.blocks
+        figures.blockNanoseconds += result.nanoseconds
     }
 
     private mutating func measureBandwidth() async throws {

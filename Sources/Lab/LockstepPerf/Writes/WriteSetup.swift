@@ -37,6 +37,6 @@ struct WriteSetup: Equatable {
     /// Rounds that count; one before them warms up.
     var rounds: Int { max(MulticastPlan.rounds, Int((seconds / Self.partMax).rounded(.up))) }
 
-    /// The duration of each of the three parts of a round.
+    /// The duration of each part of a round.
     var partNanoseconds: Int64 { max(5_000_000, Int64(seconds / Double(rounds) * 1e9)) }
 }

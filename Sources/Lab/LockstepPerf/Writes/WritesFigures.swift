@@ -10,6 +10,9 @@ struct WritesFigures: Codable, Equatable {
     var nanoseconds: UInt64 = 0
     /// Bytes a second in the best round.
     var peak: UInt64 = 0
+    /// The blocks that went from buffer to buffer, and the first member's time for them. Only RDMA has such blocks.
+    var blocks: UInt64 = 0
+    var blockNanoseconds: UInt64 = 0
     /// This member's RDMA operations for the large writes.
     var device = WriteFigures()
 }

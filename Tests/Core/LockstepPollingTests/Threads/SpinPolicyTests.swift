@@ -47,6 +47,18 @@ private final class Bench {
 
 @Suite("The spin policy")
 struct SpinPolicyTests {
+    @Test(
+        "A poller with its own core spins for 100 ms over RDMA, for 0.1 ms otherwise, or for the time of its setting",
+        arguments: [(nil, true, 100 * millisecond), (nil, false, 100 * microsecond), (second / 2, true, second / 2)]
+            as [(Int64?, Bool, Int64)])
+    func spinTime(setting: Int64?, hasRDMAPeers: Bool, expected: Int64) {
+        let bench = Bench()
+        bench.policy.setSpinTime(setting, hasRDMAPeers: hasRDMAPeers)
+        #expect(bench.own())
+        #expect([.spin, .sample].contains(bench.step(after: expected - 1)))
+        #expect(bench.step(after: 1) == .park)
+    }
+
     @Test("A poller without work parks")
     func withoutWorkItParks() {
         let bench = Bench()

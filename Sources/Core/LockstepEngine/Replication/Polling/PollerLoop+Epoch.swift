@@ -38,6 +38,7 @@ extension PollerLoop {
         endSpreading()
         bulk?.pool.leaveView()
         connect(fabric)
+        chooseSpinTime()
         changes = (self.catalogue.state.isSearching ? changes : []) + [next.change].compactMap(\.self)
         view = next
         isWedged = false

@@ -101,6 +101,7 @@ package final class PollerLoop {
         deferredView = DeferredView(waitLimits, on: poller)
         delayMeter = DelayMeter(poller.lags)
         spinner = ThreadBound(Spinner(isAllowed: spins))
+        chooseSpinTime()
         guard let catalogue else { return }
         let engine = GroupEngine(
             group: CatalogueGroup.group, queue: catalogueQueue, features: ReplicaFeatures(catalogue, state: catalogue))
@@ -154,10 +155,12 @@ package final class PollerLoop {
         }
         if turns >= turnsPerExpiryMax {
             expire()
-            spinner.value.setSpinTime(poller.spinTime, hasRDMAPeers: fabric.hasRDMAPeers)
             turns = 0
         }
     }
+
+    /// Sets the time for which this thread spins, which depends on the kinds of its links.
+    func chooseSpinTime() { spinner.value.setSpinTime(poller.spinTime, hasRDMAPeers: fabric.hasRDMAPeers) }
 
     /// Pauses or yields after an idle turn; false if the thread should park. A yield may take long, so readers need not wait for it.
     private func mayTurnAgain() -> Bool {
