@@ -1,6 +1,6 @@
 import CLockstep
+import LockstepConsole
 import LockstepFabric
-import LockstepProcessCluster
 
 /// Measures the bandwidth from one member's buffer into another member's buffer, which is how large values travel over RDMA.
 ///
