@@ -131,7 +131,7 @@ private final class LocalFile: DiskFile {
         return (device, inode) == identity
     }
 
-    func size() throws(LogError) -> Int { try attempt("read", path) { lseek(descriptor, 0, SEEK_END) } }
+    func size() throws(LogError) -> Int { try access("read") { lseek(descriptor, 0, SEEK_END) } }
 
     func read(into bytes: UnsafeMutableRawBufferPointer, at offset: Int) throws(LogError) -> Int {
         try access("read") { pread(descriptor, bytes.baseAddress, bytes.count, offset) }
@@ -144,7 +144,9 @@ private final class LocalFile: DiskFile {
         }
     }
 
-    /// Reads or writes, through the cache from now on if direct access is refused. An overlay on tmpfs refuses it only at this point.
+    /// Makes a system call on the file, through the cache from now on if direct access is refused. An overlay on tmpfs accepts the flag, and
+    /// then refuses every call, also a seek or a sync.
+    @discardableResult
     private func access(_ action: String, _ call: () -> Int) throws(LogError) -> Int {
         try attempt(action, path) {
             let count = call()
@@ -166,7 +168,7 @@ private final class LocalFile: DiskFile {
         }
     }
 
-    func sync() throws(LogError) { try attempt("sync", path) { fdatasync(descriptor) } }
+    func sync() throws(LogError) { try access("sync") { Int(fdatasync(descriptor)) } }
 }
 
 /// Makes a system call, again if a signal interrupts it.

@@ -461,7 +461,12 @@ static int modify_qp(struct ibv_qp *verbs, struct ibv_qp_attr *attributes, int m
     struct queue_pair *pair = (struct queue_pair *)verbs;
     if (attributes->qp_state == IBV_QPS_RTR) pair->path = *attributes;
     if (attributes->qp_state == IBV_QPS_RTS) pair->retries = *attributes;
-    if (attributes->qp_state == IBV_QPS_ERR) pair->late.length = 0;
+    if (attributes->qp_state == IBV_QPS_ERR) {
+        pair->late.length = 0;
+        for (; pair->receives > 0; pair->receives--) {
+            complete(verbs->recv_cq, (struct ibv_wc){.status = IBV_WC_WR_FLUSH_ERR, .opcode = IBV_WC_RECV});
+        }
+    }
     verbs->state = attributes->qp_state;
     advance_all();
     return 0;

@@ -1,5 +1,6 @@
 import Foundation
 import LockstepCoreTesting
+import LockstepFabric
 import LockstepLog
 import Synchronization
 import Testing
@@ -34,6 +35,12 @@ struct LargeValueTests {
         let client = try await Client.connect(configuration)
         try await body(try await client.group(Vault.self, "vault"))
         await client.close()
+    }
+
+    /// Lets a large update take thousands of parts through the ring, between which a test can act.
+    @Sendable private func useShortParts(_ configuration: inout NodeConfiguration) {
+        configuration.ringBytes = 4096
+        configuration.bufferPoolBytes = 0
     }
 
     private func partBytes(of vault: Vault.Handle) async throws -> Int {
@@ -107,13 +114,7 @@ struct LargeValueTests {
 
     @Test("Small calls and other long calls run between the parts of a call")
     func interleaving() async throws {
-        try await withCluster(
-            of: 2,
-            configure: {
-                $0.ringBytes = 4096
-                $0.bufferPoolBytes = 0
-            }
-        ) { nodes in
+        try await withCluster(of: 2, configure: useShortParts) { nodes in
             let vault = try await hostEverywhere("vault", on: nodes) { Vault(actorSystem: $0) }[0]
             let long = Task { try await vault.put(value(50_000_000)) }
             while try await partBytes(of: vault) == 0 {}
@@ -125,7 +126,7 @@ struct LargeValueTests {
 
     @Test("A sender that ends or is cancelled between two parts leaves nothing behind", arguments: [false, true])
     func senderEnds(crashes: Bool) async throws {
-        try await withTestCluster(of: 3, durable: true, configure: { $0.ringBytes = 4096 }) { cluster in
+        try await withTestCluster(of: 3, durable: true, configure: useShortParts) { cluster in
             let vault = try await cluster.host("vault") { Vault(actorSystem: $0) }
             let long = Task { [sender = try vault["c"]] in try await sender.put(value(200_000_000)) }
             while try await partBytes(of: vault["a"]) == 0 {}
@@ -139,9 +140,31 @@ struct LargeValueTests {
         }
     }
 
+    @Test("The parts into which a view change cuts a durable update take one ID, also for a member that joins")
+    func extraParts() async throws {
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            let vault = try await cluster.host("vault") { Vault(actorSystem: $0) }["a"]
+            let channel = try vault.group.channel
+            func countForJoiners() async throws -> UInt64? {
+                _ = try await vault.pipeline.count().value
+                return try await channel.registry.on(channel.queue.poller) { loop in
+                    (loop.groupTable.value[channel.queue.groupIndex]?.value.durable as? DurableReplica)?.ordered[0]
+                }
+            }
+            let before = try #require(try await countForJoiners())
+            let part = [UInt8](repeating: 0, count: 100).withUnsafeBytes { bytes in
+                var part = MessagePart(id: 1, of: bytes).piece(0..<50)
+                part.isExtra = true
+                return part.message(of: CallHeader(.call))
+            }
+            try await channel.queue.send(part, for: .none)
+            #expect(try await countForJoiners() == before + 1)
+        }
+    }
+
     @Test("A call whose first parts are in a snapshot runs after a restart, and is exported whole")
     func acrossSnapshot() async throws {
-        try await withTestCluster(of: 1, durable: true, configure: { $0.ringBytes = 4096 }) { cluster in
+        try await withTestCluster(of: 1, durable: true, configure: useShortParts) { cluster in
             var options = GroupOptions(durability: .everyMember)
             options.snapshots.logBytes = 100_000
             options.snapshots.retention = .everything
@@ -164,7 +187,7 @@ struct LargeValueTests {
         "A release that lacks the method of a long call is refused, also if the call's first parts are in the snapshot")
     func releaseWithoutMethod() async throws {
         try await DurableCluster.with { cluster in
-            let node = try await cluster.start("a") { $0.ringBytes = 4096 }[0]
+            let node = try await cluster.start("a") { useShortParts(&$0) }[0]
             let vault = try await node.host("vault", options: DurableCluster.options) { Vault(actorSystem: $0) }
             let long = Task { try await vault.put(value(20_000_000)) }
             while try await partBytes(of: vault) == 0 {}

@@ -45,12 +45,14 @@ struct Rig {
     }
 
     /// Nodes a, b and c on the hosts 1, 2 and 3.
-    func found(rejoin: NodeConfiguration.Rejoin = .never, fabric: FabricChoice = .verbs(.plaintext)) async throws
-        -> [Node]
-    {
+    func found(
+        rejoin: NodeConfiguration.Rejoin = .never, fabric: FabricChoice = .verbs(.plaintext),
+        configure: @Sendable (inout NodeConfiguration) -> Void = { _ in }
+    ) async throws -> [Node] {
         func join(_ node: String, on host: Int) async throws -> Node {
             var configuration = configuration(node, on: host, fabric: fabric)
             configuration.rejoin = rejoin
+            configure(&configuration)
             return try await self.join(configuration)
         }
         async let a = join("a", on: 1)

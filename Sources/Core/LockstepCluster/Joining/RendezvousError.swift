@@ -20,7 +20,7 @@ package enum RendezvousError: Error {
     case unresolved(detail: String)
     /// A system call failed.
     case system(call: String, errno: Int32)
-    /// The memory of the other members could not be mapped.
+    /// The memory of the other members could not be mapped, or reached by RDMA.
     case mappingFailed(any Error)
     /// The request cannot be served as it is.
     case rejected(String)
@@ -47,7 +47,7 @@ extension RendezvousError: CustomStringConvertible {
             "\(call) failed: \(String(cString: strerror(errno))) (errno \(errno)): "
                 + "check the limits on open files, threads and memory of this process."
         case .mappingFailed(let error):
-            "The memory of the other members could not be mapped: \(error)"
+            "This node cannot reach the memory of the other members: \(error)"
         }
     }
 }

@@ -177,7 +177,7 @@ extension RDMAAddress {
         case .infiniBand: "InfiniBand"
         case .roceV1: "RoCE v1, which is not used"
         case .roceV2 where isLinkLocal: "RoCE v2 over \(text), for hosts of the same link only"
-        case .roceV2 where isIPv4: "RoCE v2 over IPv4, \(text), which routers know"
+        case .roceV2 where isIPv4: "RoCE v2 over IPv4, \(text), which is routable"
         case .roceV2: "RoCE v2 over IPv6, \(text)"
         }
     }

@@ -82,19 +82,27 @@ struct VerbsConnection: Sendable {
     func arm() -> Bool { lockstep_verbs_arm(receiver.completions.pointer) == 0 }
 
     /// Takes the waking writes that have come, and makes room for more. Returns their number.
+    ///
+    /// A queue pair that has failed or is fenced completes all its receive requests with an error. Those are no writes, and end the connection.
     func takeWakes() -> Int {
         let total = withUnsafeTemporaryAllocation(of: lockstep_verbs_completion.self, capacity: 16) { completed in
-            var total: Int32 = 0
-            var count: Int32
+            var total = 0
+            var count: Int
             repeat {
-                count = lockstep_verbs_poll(receiver.completions.pointer, completed.baseAddress, Int32(completed.count))
-                total += max(count, 0)
+                count = max(
+                    0,
+                    Int(
+                        lockstep_verbs_poll(receiver.completions.pointer, completed.baseAddress, Int32(completed.count))
+                    ))
+                let writes = completed.prefix(count).count { $0.status == 0 }
+                if writes < count, isUp { fence() }
+                total += writes
             } while count == completed.count
             return total
         }
         // A fenced queue pair would complete each new request at once.
         if total > 0, isUp { _ = lockstep_verbs_receive(receiver.queuePair.pointer, UInt32(total)) }
-        return Int(total)
+        return total
     }
 
     /// Writes registered bytes, whose completion shows that the path works.

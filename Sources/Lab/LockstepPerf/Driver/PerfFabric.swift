@@ -55,7 +55,4 @@ enum PerfFabric: String, ExpressibleByArgument, CaseIterable {
         case .verbs: ", over RDMA"
         }
     }
-
-    /// Returns the size of the shared region. With RDMA it is locked, for the member itself and for each peer.
-    func regionBytes(atLeast bytes: Int) -> Int { self == .verbs ? bytes : max(1 << 30, bytes) }
 }

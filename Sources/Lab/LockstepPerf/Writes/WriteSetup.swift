@@ -32,7 +32,7 @@ struct WriteSetup: Equatable {
     /// The number of writes that one update of the counter publishes.
     var batch: Int { max(1, slots / 8) }
 
-    var regionBytes: Int { fabric.regionBytes(atLeast: ringBytes + 3 << 20) }
+    var regionBytes: Int { 1 << 30 }
 
     /// Rounds that count; one before them warms up.
     var rounds: Int { max(MulticastPlan.rounds, Int((seconds / Self.partMax).rounded(.up))) }

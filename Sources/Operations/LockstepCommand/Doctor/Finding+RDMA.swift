@@ -108,7 +108,7 @@ extension Finding {
         let wanted = 1 << 30
         guard !mayLock(wanted) else { return .good("This process may lock \(wanted >> 20) MiB of memory, or more.") }
         return .bad(
-            "This process may lock less than \(wanted >> 20) MiB of memory, so large values may be copied, or RDMA may be refused.",
+            "This process may lock less than \(wanted >> 20) MiB of memory. A node copies the large values that it cannot lock, and uses no RDMA below about 6 MiB for each peer.",
             fix: "Raise the limit with `ulimit -l unlimited`, or with LimitMEMLOCK=infinity in the systemd unit.")
     }
 }

@@ -18,7 +18,7 @@ struct RDMAChoiceTests {
         try device.add(gid: 5, "0000:0000:0000:0000:0000:ffff:0a4d:0002", "RoCE v2")
         let choice = try RDMAChoice(among: device.ports)
         #expect(choice.address.index == 4)
-        #expect(choice.reason == "rocep1:1, address 4: RoCE v2 over IPv4, 10.77.0.1, which routers know")
+        #expect(choice.reason == "rocep1:1, address 4: RoCE v2 over IPv4, 10.77.0.1, which is routable")
     }
 
     @Test("The RDMA choice prefers the address at which the node is reached")

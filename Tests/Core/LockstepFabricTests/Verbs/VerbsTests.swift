@@ -236,6 +236,26 @@ struct VerbsTests {
         #expect(received.allSatisfy { $0 == sent })
     }
 
+    @Test("A block arrives in the peer's buffer, and the receive requests of a broken link count as no blocks")
+    func blocks() throws {
+        let link = try LinkedPair()
+        let channels = try [link.first, link.second].map { try #require($0.blocks) }
+        let buffers = try (0..<2).map { try SharedMemoryBlock(name: "verbs-block-\($0)", size: 1 << 20) }
+        let pins = try zip(channels, buffers).map { try #require($0.pinner.pin($1)) }
+        let bytes = buffers.map { $0.bytesToWrite(3..<500_000) }
+        bytes[0].initializeMemory(as: UInt8.self, repeating: 7)
+        channels[1].exposures = [BlockExposure(message: 1, view: 1, owner: pins[1])]
+        #expect(channels[0].write(.init(bytes[0]), of: pins[0], to: pins[1].target(of: .init(bytes[1]))))
+        while channels[1].arrived == 0 { link.poll() }
+        #expect(memcmp(bytes[0].baseAddress!, bytes[1].baseAddress!, bytes[0].count) == 0)
+        link.secondMemory.fence()
+        for _ in 0..<20 {
+            usleep(1000)
+            link.second.poll()
+        }
+        #expect(channels[1].arrived == 1)
+    }
+
     @Test("A stream that holds no message is refused")
     func nonsense() throws {
         let link = try LinkedPair()

@@ -232,6 +232,27 @@ struct VerbsClusterTests {
         await leave(nodes)
     }
 
+    @Test("Each member sends a durable value at most once, and the value survives a restart", arguments: [8, 20])
+    func durableValues(mebibytes: Int) async throws {
+        let rig = try Rig(failureTimeout: .seconds(60))
+        let folder = try TemporaryFolder()
+        func start() async throws -> (nodes: [Node], handles: [Blobs.Handle]) {
+            let nodes = try await rig.found { $0.dataDirectory = "\(folder.path)/\($0.name)" }
+            let options = GroupOptions(durability: .everyMember)
+            return (nodes, try await hostEverywhere("blobs", on: nodes, options: options) { Blobs(actorSystem: $0) })
+        }
+        let bytes = Blob.pattern(mebibytes << 20, 1)
+        let (nodes, handles) = try await start()
+        let versions = try await handles[0].versions
+        _ = try await handles[0].read("", handles[0].makeBlob(bytes), keeping: true)
+        #expect(try await handles[0].versions - versions == (mebibytes + 7) / 8)
+        for node in nodes { #expect(try #require(node.membership.rdmaCounts).bytes < bytes.count * 11 / 10) }
+        await leave(nodes)
+        let restarted = try await start()
+        for handle in restarted.handles { #expect(try await handle.keptBlobs().map(\.digest) == [Blob(bytes).digest]) }
+        await leave(restarted.nodes)
+    }
+
     @Test(
         "A member that cannot lock its buffers copies large values", .enabled(if: !RDMAHosts.areEmulated),
         arguments: 1...3)

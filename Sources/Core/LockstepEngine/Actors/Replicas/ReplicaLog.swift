@@ -32,7 +32,7 @@ final class ReplicaLog<Actor: ReplicatedActor>: LogRunner {
         nonisolated(unsafe) let log = self
         func runEntries() {
             last = instance.actor.inIsolation { actor in
-                record.bytes.withUnsafeBytes {
+                record.lendBytes {
                     log.run($0, of: record.end.term, after: record.start.index, callers, within: slice, on: actor)
                 }
             }

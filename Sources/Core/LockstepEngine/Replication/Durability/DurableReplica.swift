@@ -23,7 +23,7 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
     /// The entries that are not queued for the disk yet, and their callers.
     @exclusivity(unchecked) package var open = LogRecord(after: LogPosition())
     @exclusivity(unchecked) private var callers: [WaitingCallers.Entry] = []
-    /// The number of each replica's messages in this view.
+    /// The number of each replica's messages in this view, as the IDs of its calls count them.
     @exclusivity(unchecked) var ordered: [UInt64] = []
     private var steps: Deque<Step> = []
     /// The end of the entries that were handed to the actor.
@@ -217,8 +217,10 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
     }
 
     private func order(_ message: OrderedMulticast.Message, _ waiting: InFlight?) {
-        ordered[message.sender] += 1
-        guard let header = CallHeader(message.payload), header.kind.isUpdate else {
+        let header = CallHeader(message.payload)
+        let isExtra = header?.kind == .part && MessagePart(message.payload)?.isExtra == true
+        if !isExtra { ordered[message.sender] += 1 }
+        guard let header, header.kind.isUpdate else {
             guard case .queries = waiting, let refusal = fenceRefusal else {
                 return hold(.message(KeptMessage(message), waiting))
             }

@@ -229,8 +229,7 @@ package final class Poller: SerialExecutor {
         }
         // Callers were told that this work was accepted, and may be waiting for it.
         loop.finish(left)
-        drain()
-        thread.store(0, ordering: .relaxed)
+        drain(thenRestoring: 0)
     }
 
     // MARK: - Executor
@@ -252,18 +251,29 @@ package final class Poller: SerialExecutor {
             return
         }
         // A simulated node has no threads once it has ended.
-        guard simulatedEnvironment == nil else { return drain() }
+        guard simulatedEnvironment == nil else { return drain(thenRestoring: thread.load(ordering: .relaxed)) }
         // Not on this thread, which may be another poller in the middle of an update.
-        BlockingThread.run(named: "lockstep-drain") { [self] in drain() }
+        BlockingThread.run(named: "lockstep-drain") { [self] in drain(thenRestoring: 0) }
     }
 
     /// Queues a job of a task. Returns false, and queues nothing, if the poller has ended.
     fileprivate func enqueueUnlessEnded(_ job: Job) -> Bool { leave { $0.jobs.append(job) } }
 
-    private func drain() {
-        let before = thread.exchange(currentThread(), ordering: .relaxed)
-        defer { thread.store(before, ordering: .relaxed) }
-        while let job = nextAfterTheEnd() { run(job) }
+    /// Runs the jobs of a poller that has ended.
+    ///
+    /// - Parameter former: The value of `thread` afterwards. It is set under the lock, before another thread can begin to drain.
+    private func drain(thenRestoring former: UInt) {
+        thread.store(currentThread(), ordering: .relaxed)
+        while true {
+            let next = inbox.withLock { inbox -> Job? in
+                if let job = inbox.work.jobs.popFirst() { return job }
+                inbox.isDraining = false
+                thread.store(former, ordering: .relaxed)
+                return nil
+            }
+            guard let next else { return }
+            run(next)
+        }
     }
 
     /// Takes the loop of a simulated node, whose thread is never started.
@@ -290,14 +300,6 @@ package final class Poller: SerialExecutor {
             job.job.runSynchronously(on: executor)
         } else {
             job.job.runSynchronously(on: asUnownedSerialExecutor())
-        }
-    }
-
-    private func nextAfterTheEnd() -> Job? {
-        inbox.withLock { inbox in
-            let job = inbox.work.jobs.popFirst()
-            if job == nil { inbox.isDraining = false }
-            return job
         }
     }
 
