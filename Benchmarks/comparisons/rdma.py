@@ -1,8 +1,10 @@
 """Measures RDMA writes between two hosts beside ib_write_lat and ib_write_bw. Run the same command on both hosts."""
 
 import json
+import os
 import subprocess
 import time
+from pathlib import Path
 
 from harness.processes import run
 from harness.programs import built
@@ -13,15 +15,21 @@ SMALL_BYTES = 64
 LARGE_BYTES = 1 << 20
 # As many as `lockstep-perf fabric` has of that size.
 LARGE_WRITES_IN_FLIGHT = 8
+# The settings that `lockstep-perf` reads, and the options that give perftest the same path.
+PATH_OPTIONS = {"LOCKSTEP_RDMA_GID_INDEX": "--gid-index", "LOCKSTEP_RDMA_TRAFFIC_CLASS": "--tclass", "LOCKSTEP_RDMA_SERVICE_LEVEL": "--sl"}
 # The time within which the other host must have begun the same step.
 MEETING_SECONDS = 300
 
 
 def perftest(program, *words, options):
     """Runs one side of a tool of perftest, and returns the numbers in the last row of its table. The first host is the server."""
-    command = [program, "--ib-dev", options.device, "--port", options.port + 1, "--CPU-freq", *words]
-    if options.gid_index is not None:
-        command += ["--gid-index", options.gid_index]
+    # Lockstep's first poller runs on the cores near the device too.
+    near = Path(f"/sys/class/infiniband/{options.device}/device/local_cpulist")
+    command = ["taskset", "--cpu-list", near.read_text().strip()] if near.exists() else []
+    command += [program, "--ib-dev", options.device, "--port", options.port + 1, "--CPU-freq", *words]
+    for variable, option in PATH_OPTIONS.items():
+        if variable in os.environ:
+            command += [option, os.environ[variable]]
     if options.own != options.first:
         command.append(options.first)
     deadline = time.monotonic() + MEETING_SECONDS
@@ -51,13 +59,13 @@ def main():
     parser.add_argument("--first", required=True, metavar="ADDRESS", help="the address of the first host, the same on both hosts")
     parser.add_argument("--own", required=True, metavar="ADDRESS", help="the address of this host")
     parser.add_argument("--device", required=True, help="the RDMA device of this host")
-    parser.add_argument("--gid-index", type=int, help="for perftest on RoCE: the index that `lockstep doctor` advises")
     parser.add_argument("--key", required=True, metavar="FILE", help="a file with the same cluster key on both hosts")
     parser.add_argument("--port", type=int, default=7400, help="the first of two free TCP ports (7400)")
     options = parser.parse_args()
 
     # The columns are: bytes, iterations, least, greatest and typical microseconds.
-    latency = perftest("ib_write_lat", "--size", SMALL_BYTES, options=options)[4]
+    words = ["--size", SMALL_BYTES, "--inline_size", SMALL_BYTES, "--iters", 10_000 * options.seconds]
+    latency = perftest("ib_write_lat", *words, options=options)[4]
     # The columns are: bytes, iterations, peak and average Gb/s.
     words = ["--size", LARGE_BYTES, "--tx-depth", LARGE_WRITES_IN_FLIGHT, "--duration", options.seconds + 3, "--report_gbits"]
     rate = perftest("ib_write_bw", *words, options=options)[3]
@@ -71,10 +79,10 @@ def main():
     report.add("a push, ns", figures["latencyNanoseconds"]["p50"])
     report.add("a push to a sleeping poller, ns", figures["sleepingLatencyNanoseconds"]["p50"])
     report.add("ib_write_bw, bytes a second", rate * 1e9 / 8)
-    report.add("blocks of large values, bytes a second", figures["blockBytesPerSecond"])
+    report.add("bare blocks, bytes a second", figures["blockBytesPerSecond"])
     report.add("pushes, bytes a second", figures["bytesPerSecond"])
     report.at_most(1.5, "a push / ib_write_lat", "a push, ns", "ib_write_lat, ns")
-    report.at_least(0.85, "blocks / ib_write_bw", "blocks of large values, bytes a second", "ib_write_bw, bytes a second")
+    report.at_least(0.85, "blocks / ib_write_bw", "bare blocks, bytes a second", "ib_write_bw, bytes a second")
     report.finish(options.json)
 
 

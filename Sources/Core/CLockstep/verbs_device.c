@@ -100,9 +100,12 @@ void lockstep_verbs_free_domain(struct ibv_pd *domain) { verbs_library.dealloc_p
 int lockstep_verbs_register(struct ibv_pd *domain, const void *base, size_t size, enum lockstep_verbs_access use, struct ibv_mr **memory,
                             struct lockstep_verbs_keys *keys) {
     int access = use == LOCKSTEP_VERBS_READING ? 0 : IBV_ACCESS_LOCAL_WRITE | IBV_ACCESS_REMOTE_WRITE;
-    // The library and the kernel drop this flag where it is not supported.
     if (use == LOCKSTEP_VERBS_UNORDERED_WRITES) access |= IBV_ACCESS_RELAXED_ORDERING;
     *memory = verbs_library.reg_mr(domain, (void *)base, size, access);
+    // Old libraries refuse relaxed ordering, and some devices refuse strict ordering. Either kind is safe for all memory.
+    if (!*memory && (errno == EINVAL || errno == EOPNOTSUPP)) {
+        *memory = verbs_library.reg_mr(domain, (void *)base, size, access ^ IBV_ACCESS_RELAXED_ORDERING);
+    }
     if (!*memory) return verbs_error(errno);
     *keys = (struct lockstep_verbs_keys){.local = (*memory)->lkey, .remote = (*memory)->rkey};
     return 0;

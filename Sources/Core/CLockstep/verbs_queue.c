@@ -7,7 +7,9 @@
 #ifdef HAS_VERBS
 #include <string.h>
 
-// Halves the inline size until the device accepts it: no call reports the device's limit.
+enum { INLINE_STEP = 32 };
+
+// Lowers the inline size until the device accepts it: no call reports the device's limit.
 int lockstep_verbs_queue_pair(struct ibv_pd *domain, struct ibv_cq *completions, struct lockstep_verbs_queue_pair *result) {
     uint32_t bytes = result->inline_bytes;
     for (;;) {
@@ -23,13 +25,13 @@ int lockstep_verbs_queue_pair(struct ibv_pd *domain, struct ibv_cq *completions,
         };
         result->queue_pair = verbs_library.create_qp(domain, &attributes);
         if (result->queue_pair) {
-            // Some devices report more than was requested.
-            result->inline_bytes = bytes;
+            // Some devices report more than was requested, and some grant less.
+            result->inline_bytes = attributes.cap.max_inline_data < bytes ? attributes.cap.max_inline_data : bytes;
             result->number = result->queue_pair->qp_num;
             return 0;
         }
         if (bytes == 0) return verbs_error(errno);
-        bytes /= 2;
+        bytes -= bytes < INLINE_STEP ? bytes : INLINE_STEP;
     }
 }
 

@@ -49,6 +49,15 @@ public struct NodeSettings: Sendable {
         return configuration
     }
 
+    /// Gives a configuration the address, the partition and the priority that these settings choose for RDMA.
+    package func applyRDMASettings(to configuration: inout NodeConfiguration) throws(LockstepError) {
+        let given = try apply(Setting.all.filter { $0.key.hasPrefix("rdma") })
+        configuration.rdmaGidIndex = given.rdmaGidIndex
+        configuration.rdmaPartitionKey = given.rdmaPartitionKey
+        configuration.rdmaTrafficClass = given.rdmaTrafficClass
+        configuration.rdmaServiceLevel = given.rdmaServiceLevel
+    }
+
     /// Returns the configuration of a client. It takes the cluster, the name, the seeds, the security, the key, and the timeouts for
     /// joining, calls and failures from these settings. Only the cluster must be set.
     ///

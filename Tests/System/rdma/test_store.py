@@ -102,9 +102,9 @@ def test_the_comparison_with_perftest_has_all_its_figures(tmp_path):
     key.chmod(0o600)
 
     def start(node):
-        command = [sys.executable, "-m", "comparisons.rdma", "--json", "--seconds", 1, "--key", key, "--gid-index", 1]
+        command = [sys.executable, "-m", "comparisons.rdma", "--json", "--seconds", 1, "--key", key]
         command += ["--first", address(0), "--own", address(node), "--device", f"rdma{node + 1}"]
-        return Process(command, {"PYTHONPATH": f"{ROOT}/Benchmarks:{ROOT}/Tests/System"})
+        return Process(command, {"PYTHONPATH": f"{ROOT}/Benchmarks:{ROOT}/Tests/System", "LOCKSTEP_RDMA_GID_INDEX": "1"})
 
     with start(0) as first, start(1) as second:
         outputs = [process.communicate(timeout=200)[0] for process in (first, second)]

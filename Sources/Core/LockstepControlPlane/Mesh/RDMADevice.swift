@@ -129,13 +129,17 @@ extension RDMAUse {
     {
         guard let choice = try configuration.chooseRDMAPort() else { return nil }
         if let error = VerbsLibrary.loadError { throw error }
-        if configuration.rdmaStandIn == nil { try checkLockLimit(for: configuration, pollers: own.pollers) }
-        return RDMADevice(choice, own: own, settings: configuration.verbsSettings, logger: logger)
+        var settings = configuration.verbsSettings
+        if configuration.rdmaStandIn == nil {
+            // Twice the rings of all peers, because a connection is replaced before its rings are freed.
+            let bytes = 2 * VerbsMemory.lockedBytes(pollers: own.pollers) * max(1, configuration.expecting - 1)
+            try checkLockLimit(allows: bytes)
+            settings.ringReserveBytes = bytes
+        }
+        return RDMADevice(choice, own: own, settings: settings, logger: logger)
     }
 
-    /// Throws unless the process may lock the rings of all peers, twice over: a connection is replaced before its rings are freed.
-    private static func checkLockLimit(for configuration: NodeConfiguration, pollers: Int) throws(FabricError) {
-        let bytes = 2 * VerbsMemory.lockedBytes(pollers: pollers) * max(1, configuration.expecting - 1)
+    private static func checkLockLimit(allows bytes: Int) throws(FabricError) {
         guard lockstep_memory_may_lock(bytes) != 0 else { return }
         throw FabricError(
             """

@@ -1,5 +1,6 @@
 import CLockstep
 import DequeModule
+import Synchronization
 
 /// The blocks of large messages to and from one peer. They have a connection of their own, so that no small update waits behind them.
 ///
@@ -48,10 +49,33 @@ final class VerbsBlocks: BlockChannel {
 }
 
 extension VerbsPort: BufferPinner {
+    /// Keeps a block mapped, and counts its bytes as locked, for as long as it is registered.
+    private final class LockedBlock {
+        private let block: SharedMemoryBlock
+        private let counters: VerbsCounters
+        /// The bytes of all blocks of the port, with this block.
+        let total: Int
+
+        init(_ block: SharedMemoryBlock, _ counters: VerbsCounters) {
+            self.block = block
+            self.counters = counters
+            total = counters.bufferBytes.add(block.size, ordering: .relaxed).newValue
+        }
+
+        deinit { counters.bufferBytes.subtract(block.size, ordering: .relaxed) }
+    }
+
     package func pin(_ block: SharedMemoryBlock) -> PinnedBuffer? {
-        do {
+        let locked = LockedBlock(block, counters)
+        do throws(FabricError) {
+            // A buffer can be copied instead, but a peer cannot connect without its rings.
+            if let reserve = settings.ringReserveBytes, lockstep_memory_may_lock(locked.total + reserve) != 0 {
+                throw FabricError(
+                    "This process may not lock \((locked.total + reserve) >> 20) MiB. Raise the limit with `ulimit -l unlimited`."
+                )
+            }
             let (registration, keys) = try VerbsHandle.memory(
-                block.bytesToWrite(0..<block.size), of: block, in: domain, for: .unorderedWrites)
+                block.bytesToWrite(0..<block.size), of: locked, in: domain, for: .unorderedWrites)
             counters.addRegistration()
             return PinnedBuffer(
                 by: self, localKey: keys.local, remoteKey: keys.remote,

@@ -109,6 +109,7 @@ struct VerbsConnection: Sendable {
     func probe(with bytes: UnsafeRawBufferPointer, key: UInt32, to target: RemoteAddress) throws(FabricError) {
         var write = lockstep_verbs_write(bytes, key: key, to: target)
         write.flags = LOCKSTEP_VERBS_SIGNALLED.rawValue
+        if bytes.count <= sender.inlineBytes { write.flags |= LOCKSTEP_VERBS_INLINE.rawValue }
         let result = lockstep_verbs_post(sender.queuePair.pointer, &write)
         guard result == 0 else {
             throw .system("The RDMA device refuses writes", -result, mend: "Use another port.")

@@ -25,6 +25,8 @@ final class VerbsCounters: Sendable {
     private let wakes = Atomic(0)
     private let promises = Atomic(0)
     private let registrations = Atomic(0)
+    /// The bytes of the buffers that are registered at present.
+    let bufferBytes = Atomic(0)
 
     var counts: VerbsCounts {
         VerbsCounts(

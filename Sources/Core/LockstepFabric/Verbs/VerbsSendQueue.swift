@@ -57,7 +57,7 @@ final class VerbsSendQueue {
         if count < 0 { return giveUp(because: "The device's completions cannot be read. \(Self.deviceMend)") }
         for completion in completions.prefix(Int(count)) {
             if completion.status != 0 { giveUp(because: "A write has failed: \(completion.reason).") }
-            completed = completion.request + 1
+            completed = max(completed, completion.request + 1)
             counters.addCompletion()
         }
     }

@@ -6,6 +6,8 @@ package struct VerbsSettings: Sendable, Equatable {
     package var queueDepth = 512
     /// The most bytes that wait for a peer that does not read, on each connection. A peer that is further behind is given up.
     package var backlogBytesMax = 256 << 20
+    /// The locked memory that the buffers of large messages leave for the rings of present and new peers; nil if the device locks nothing.
+    package var ringReserveBytes: Int?
     /// The time that the device waits for a peer's answer before it sends again: 4.096 µs times 2 to the power of this.
     /// An adapter may wait longer, so no thread may depend on this time.
     package var timeout: UInt8 = 12

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Lockstep
 import LockstepConsole
+import LockstepSettings
 import Logging
 
 /// The options of a member that is started by hand on its own host.
@@ -88,6 +89,7 @@ struct HostOptions: ParsableArguments {
             fabric == .tcp || plaintext ? .plaintext : .tls(credentials.map { .folder($0) } ?? .ofThisHost)
         var configuration = NodeConfiguration(cluster: cluster, name: name, expecting: count)
         configuration.fabric = fabric.choice(device: device, security)
+        if fabric == .verbs { try NodeSettings().applyRDMASettings(to: &configuration) }
         configuration.seeds = seed
         configuration.listen = try listen ?? ownAddress()
         configuration.pollers = .count(pollers)

@@ -34,10 +34,7 @@ struct PeerTrial {
         configuration.joinTimeout = given.joinTimeout
         // A fallback to TCP would hide the faults that the trial looks for.
         configuration.fabric = given.fabric == .auto(.plaintext) ? .verbs(.plaintext) : given.fabric
-        configuration.rdmaGidIndex = given.rdmaGidIndex
-        configuration.rdmaPartitionKey = given.rdmaPartitionKey
-        configuration.rdmaTrafficClass = given.rdmaTrafficClass
-        configuration.rdmaServiceLevel = given.rdmaServiceLevel
+        try settings.applyRDMASettings(to: &configuration)
         configuration.regionBytes = 16 << 20
         configuration.pollers = .count(1)
         configuration.rejoin = .never

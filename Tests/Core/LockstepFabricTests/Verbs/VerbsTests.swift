@@ -256,6 +256,18 @@ struct VerbsTests {
         #expect(channels[1].arrived == 1)
     }
 
+    @Test("A buffer is not pinned if the rings of a returning peer would then find no locked memory")
+    func ringReserve() throws {
+        var settings = VerbsSettings()
+        settings.ringReserveBytes = 1 << 60
+        let failures = Mutex(0)
+        let link = try LinkedPair(settings) { if case .pinFailure = $0 { failures.withLock { $0 += 1 } } }
+        for _ in 0..<2 {
+            #expect(try link.memory.port.pin(SharedMemoryBlock(name: "verbs-reserve", size: 4096)) == nil)
+        }
+        #expect(failures.withLock { $0 } == 1 && link.memory.port.counters.bufferBytes.load(ordering: .relaxed) == 0)
+    }
+
     @Test("A stream that holds no message is refused")
     func nonsense() throws {
         let link = try LinkedPair()

@@ -109,7 +109,9 @@ struct PollersTests {
                 // Calls fail until the node is back.
                 while (try? await ledgers[1].deposit(1, to: "x")) == nil { try await Task.sleep(for: .milliseconds(5)) }
                 try await Task.sleep(for: .milliseconds(1))
-                return [former, nodes[1].lifecycle.incarnation.registry.pollers.first].map { $0.isIsolatingCurrentContext() == true }
+                return [former, nodes[1].lifecycle.incarnation.registry.pollers.first].map {
+                    $0.isIsolatingCurrentContext() == true
+                }
             }
             #expect(try await task.value == [false, true])
         }
@@ -123,7 +125,8 @@ struct PollersTests {
         while poller.run({ _ in }) { await Task.yield() }
         // The poller's own thread runs the first jobs after its end.
         for _ in 0..<20 {
-            let (thread, task) = (currentThread(), Task(executorPreference: PollerTasks(poller)) { currentThread() })
+            let thread = currentThread()
+            let task = Task(executorPreference: PollerTasks(poller)) { currentThread() }
             #expect(await task.value != thread)
         }
     }
