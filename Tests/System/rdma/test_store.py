@@ -10,14 +10,16 @@ import time
 from pathlib import Path
 
 from harness.disturbance import Clients, disturb
+from harness.ports import LOOPBACK, get_page
 from harness.processes import Process, run, run_lockstep
 from harness.programs import ROOT
 from harness.store import NODES, Store
-from harness.waiting import repeating
+from harness.waiting import repeating, until
 
 HOST_FUNCTIONS = Path("/run/rig/hosts")
 # Code runs five to six times slower in the rig.
 FAILURE_SECONDS = 3
+MONITORING_PORT = 9400
 
 
 def address(node):
@@ -34,12 +36,19 @@ class StoreOverRDMA(Store):
             "LOCKSTEP_SEEDS": ",".join(f"{address(other)}:7400" for other in NODES),
             "LOCKSTEP_FABRIC": "verbs",
             "LOCKSTEP_SECURITY": "plaintext",
+            "LOCKSTEP_MONITORING": f"{LOOPBACK}:{MONITORING_PORT + node}",
             "LOCKSTEP_POLLERS": "1",
             "LOCKSTEP_FAILURE_TIMEOUT": f"{FAILURE_SECONDS}s",
             "LOCKSTEP_LAG_LIMIT": "10s",
             "LOCKSTEP_DISK_TIMEOUT": "1m",
             "LOCKSTEP_QUARANTINE_TIME": "0s",
         }
+
+    def start_all(self):
+        """Also waits until each node has its state. A node that still fetches it closes its connections at another node's fault."""
+        super().start_all()
+        for node in NODES:
+            until(lambda: get_page(LOOPBACK, MONITORING_PORT + node, "/health/ready")[0] == 200, f"node {node} is ready", interval=0.5)
 
     @contextlib.contextmanager
     def cut_off(self, node):
@@ -81,7 +90,7 @@ def test_the_history_is_linearizable_under_faults(option, size, tmp_path):
         clients = Clients(store)
         values = LargeValues(store)
         caused = collections.Counter()
-        deadline = time.monotonic() + size("seconds", short=100, long=900)
+        deadline = time.monotonic() + size("seconds", short=200, long=900)
         with repeating(values.write, pause=5):
             while time.monotonic() < deadline:
                 for fault in draw.sample(["kill", "stop", "cut", "cut", "kill two"], 5):
