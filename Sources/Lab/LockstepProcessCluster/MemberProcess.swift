@@ -25,8 +25,8 @@ package struct MemberProcess {
     /// The longest pause of the member's callers since watching began, in nanoseconds.
     package private(set) var longestPause: UInt64 = 0
     private var watchedSince: Int64 = .max
-    /// The number of results that the member's callers had at the last ``forgetWork()``.
-    private var resultsBefore: UInt64 = 0
+    /// The number of results after which the member is at work.
+    private var resultsNeeded: UInt64 = 0
     private let callers: Int
 
     private static let logMax = 16
@@ -62,7 +62,7 @@ package struct MemberProcess {
             let hasReturned = self.view.map { $0.incarnation != view.incarnation } ?? false
             if hasReturned, !allowedEnds.contains(WorkerProgram.excluded) { unexpectedReturns += 1 }
             self.view = view
-            forgetWork()
+            resultsNeeded = results + resultsAtWork
         case .caller(let caller, let sequence): replica.sequences[caller] = sequence
         case .result(let update, let result): replica.results[update] = result
         case .effect(let update, let version): effects.note(update, version: version)
@@ -112,11 +112,13 @@ package struct MemberProcess {
 
     private var results: UInt64 { acknowledged.reduce(0) { $0 + $1.sequence } }
 
-    /// Lets only later results show that the member is at work.
-    mutating func forgetWork() { resultsBefore = results }
+    /// Lets the member count as at work only after more results than its callers have calls in flight.
+    mutating func demandNewResults() {
+        resultsNeeded = max(resultsNeeded, results + UInt64(callers * UpdateAccount.callsAtOnce))
+    }
 
-    /// True if the member's callers have got results since its last view, and since ``forgetWork()``.
-    package var isAtWork: Bool { view != nil && results > resultsBefore + resultsAtWork }
+    /// True if the member's callers have got results since its last view, and since ``demandNewResults()``.
+    package var isAtWork: Bool { view != nil && results > resultsNeeded }
 
     /// The member's state or exit status, with its last output, as readable text.
     package var whereabouts: String {

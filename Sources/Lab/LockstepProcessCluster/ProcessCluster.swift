@@ -263,7 +263,7 @@ package final class ProcessCluster {
 
     /// Waits until exactly the running members form one view, and get new results in it.
     package func settle() throws {
-        for index in members.indices { members[index].forgetWork() }
+        for index in members.indices { members[index].demandNewResults() }
         try wait(for: "A view of those that are left, all of them at work,") { $0.isSettled }
         for index in members.indices { members[index].allowedEnds = [] }
     }
