@@ -34,7 +34,7 @@ final class CallerLoad: Sendable {
     /// True if a caller makes queries and asks for effects, in a process cluster that mixes calls. The others have several updates on their way.
     static func makesQueries(_ caller: UInt64) -> Bool { caller % 2 == 0 }
 
-    /// Calls until ``stop()``, or until this member has left.
+    /// Calls until ``stop()``, or until this member is out for good.
     ///
     /// - Parameter attaching: True if one more caller makes updates that travel in parts.
     func run(attaching: Bool = false) async throws {
@@ -56,6 +56,11 @@ final class CallerLoad: Sendable {
 
     private func tolerates(_ error: LockstepError) -> Bool {
         !isStrict || error.code == .notMember && isLeaving.load(ordering: .acquiring)
+    }
+
+    /// Returns true if this member has left, or is excluded and does not join again.
+    private static func isEnd(_ error: LockstepError) -> Bool {
+        error.code == .notMember || error.code == .excluded && !error.isTransient
     }
 
     private func call(as caller: Int, atOnce callsAtOnce: Int) async throws {
@@ -81,6 +86,7 @@ final class CallerLoad: Sendable {
                     try await callMany(callsAtOnce, as: caller, id, behind: &known, attempt)
                 }
             } catch let error as LockstepError where tolerates(error) {
+                if Self.isEnd(error) { return }
                 switch error.code {
                 case .outcomeUnknown:
                     attempt = attempt + 1
@@ -91,7 +97,6 @@ final class CallerLoad: Sendable {
                 case .noAnswer: break
                 // The update has not run. The member joins again, or the voters found a new cluster.
                 case .excluded, .notExecuted: try await Task.sleep(for: Self.retryPause)
-                case .notMember: return
                 default: throw error
                 }
             }
@@ -103,7 +108,7 @@ final class CallerLoad: Sendable {
             do {
                 try await ledger.attach(UpdateLedger.attachment(of: .random(in: 270_000...900_000)))
             } catch let error as LockstepError where tolerates(error) {
-                if error.code == .notMember { return }
+                if Self.isEnd(error) { return }
             }
             try await Task.sleep(for: .milliseconds(50))
         }
@@ -114,7 +119,8 @@ final class CallerLoad: Sendable {
         while true {
             do {
                 return try await ledger.askForEffect(sequence, of: caller)
-            } catch let error as LockstepError where !isStrict && (error.isUnavailable || error.code == .replicaCrashed)
+            } catch let error as LockstepError
+                where !isStrict && !Self.isEnd(error) && (error.isUnavailable || error.code == .replicaCrashed)
             {
                 try await Task.sleep(for: Self.retryPause)
             }

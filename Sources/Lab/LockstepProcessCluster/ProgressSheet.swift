@@ -2,10 +2,13 @@ import CLockstep
 import Glibc
 import LockstepConsole
 import LockstepFabric
+import Synchronization
 
 /// Shared memory in which a member records its progress. The parent can read it even after the member is killed.
-package struct ProgressSheet: Sendable {
+package final class ProgressSheet: Sendable {
     private let memory: SharedMemoryRegion
+    /// The callers of a client run on several threads.
+    private let pauseLock = Mutex(())
 
     /// The most callers that one member can have.
     package static let callersMax = 64
@@ -40,12 +43,17 @@ package struct ProgressSheet: Sendable {
     /// The file descriptor through which the parent finds the memory.
     package var descriptor: Int32 { memory.descriptor }
 
-    /// Notes that a caller has the result of an update. All callers of a member are on one thread.
+    /// Notes that a caller has the result of an update.
     package func note(_ sequence: UInt64, _ result: UInt64, by caller: Int) {
         let region = memory.region
-        let now = lockstep_monotonic_ns()
         region.store(result, at: Self.result(of: sequence, by: caller))
         region.storeReleasing(sequence, at: Self.acknowledged(by: caller))
+        pauseLock.withLock { _ in notePause() }
+    }
+
+    private func notePause() {
+        let region = memory.region
+        let now = lockstep_monotonic_ns()
         let before = Int64(region.load(Self.latest))
         region.store(UInt64(now), at: Self.latest)
         guard before > 0, now - before >= Self.pauseMin else { return }

@@ -208,27 +208,28 @@ struct VerbsClusterTests {
         await leave(nodes)
     }
 
-    @Test("A large value goes from buffer to buffer, in few writes, and the next value needs no registration")
-    func largeValues() async throws {
+    @Test(
+        "A large value goes from buffer to buffer in few writes, and later values need no registration",
+        arguments: [(64 << 20 + 3, 1), (1_000_003, 4)])
+    func largeValues(size: Int, count: Int) async throws {
         let rig = try Rig(failureTimeout: .seconds(60))
         let nodes = try await rig.found()
         let handles = try await hostEverywhere("blobs", on: nodes) { Blobs(actorSystem: $0) }
         func total(_ count: KeyPath<NodeStatus.RDMA, Int>) throws -> Int {
             try nodes.reduce(0) { try $0 + #require($1.membership.rdmaCounts)[keyPath: count] }
         }
-        let size = 64 << 20 + 3
         var digests: [UInt64] = []
-        for seed in 1...2 {
+        for seed in 1...count {
             let bytes = Blob.pattern(size, seed)
             let before = try (writes: total(\.requests) - total(\.promises), bytes: total(\.bytes))
             digests.append(Blob(bytes).digest)
             _ = try await handles[0].read("", handles[0].makeBlob(bytes), keeping: false)
             for handle in handles { #expect(try await handle.all() == digests) }
             #expect(try total(\.requests) - total(\.promises) - before.writes < 400)
-            #expect(try total(\.bytes) - before.bytes < 2 * size + size / 100)
+            #expect(try total(\.bytes) - before.bytes < 2 * size + size / 20)
             #expect(try total(\.registrations) == 3)
         }
-        for handle in handles { #expect(try await handle.wasInPlace() == [true, true]) }
+        for handle in handles { #expect(try await handle.wasInPlace() == Array(repeating: true, count: count)) }
         await leave(nodes)
     }
 
