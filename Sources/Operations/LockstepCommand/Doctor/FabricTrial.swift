@@ -55,7 +55,8 @@ enum FabricTrial: String, CaseIterable {
             configuration.joinTimeout = .seconds(20)
             configuration.key = key
             configuration.ringBytes = 1 << 16
-            configuration.regionBytes = 4 << 20
+            // Each NUMA node takes extents of its own.
+            configuration.regionBytes = 64 << 20
             guard self != .sharedMemory else { return configuration }
             configuration.listen = number == 0 ? seed : NodeAddress(seed.host, port: 0)
             configuration.seeds = [seed]
