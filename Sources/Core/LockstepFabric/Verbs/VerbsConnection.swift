@@ -105,11 +105,22 @@ struct VerbsConnection: Sendable {
         return total
     }
 
+    /// Returns the request for a write of registered bytes, which carries them inline if they fit.
+    func makeWrite(of bytes: UnsafeRawBufferPointer, key: UInt32, to target: RemoteAddress) -> lockstep_verbs_write {
+        var write = lockstep_verbs_write()
+        write.source = UInt64(UInt(bitPattern: bytes.baseAddress))
+        write.source_key = key
+        write.length = UInt32(bytes.count)
+        write.destination = target.address
+        write.destination_key = target.key
+        if bytes.count <= sender.inlineBytes { write.flags = LOCKSTEP_VERBS_INLINE.rawValue }
+        return write
+    }
+
     /// Writes registered bytes, whose completion shows that the path works.
     func probe(with bytes: UnsafeRawBufferPointer, key: UInt32, to target: RemoteAddress) throws(FabricError) {
-        var write = lockstep_verbs_write(bytes, key: key, to: target)
-        write.flags = LOCKSTEP_VERBS_SIGNALLED.rawValue
-        if bytes.count <= sender.inlineBytes { write.flags |= LOCKSTEP_VERBS_INLINE.rawValue }
+        var write = makeWrite(of: bytes, key: key, to: target)
+        write.flags |= LOCKSTEP_VERBS_SIGNALLED.rawValue
         let result = lockstep_verbs_post(sender.queuePair.pointer, &write)
         guard result == 0 else {
             throw .system("The RDMA device refuses writes", -result, mend: "Use another port.")

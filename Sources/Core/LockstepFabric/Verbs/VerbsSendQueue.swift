@@ -40,10 +40,9 @@ final class VerbsSendQueue {
     /// - Parameter isWaking: True if the write uses up a receive request of the peer, which gets a completion for it.
     func post(_ bytes: UnsafeRawBufferPointer, key: UInt32, to target: RemoteAddress, waking isWaking: Bool) {
         assert(posted - completed < depth, "a write must have room in its queue")
-        var write = lockstep_verbs_write(bytes, key: key, to: target)
+        var write = connection.makeWrite(of: bytes, key: key, to: target)
         write.request = posted
         posted += 1
-        if bytes.count <= connection.sender.inlineBytes { write.flags |= LOCKSTEP_VERBS_INLINE.rawValue }
         if isWaking { write.flags |= LOCKSTEP_VERBS_WAKING.rawValue }
         if isWaking || posted % (depth / 4) == 0 { write.flags |= LOCKSTEP_VERBS_SIGNALLED.rawValue }
         counters.addWrite(ofBytes: bytes.count, waking: isWaking)
@@ -69,16 +68,5 @@ final class VerbsSendQueue {
         if memory.isOpen { memory.port.monitor.report(.brokenLink(reason: reason)) }
         isBroken = true
         connection.fence()
-    }
-}
-
-extension lockstep_verbs_write {
-    init(_ bytes: UnsafeRawBufferPointer, key: UInt32, to target: RemoteAddress) {
-        self.init()
-        source = UInt64(UInt(bitPattern: bytes.baseAddress))
-        source_key = key
-        length = UInt32(bytes.count)
-        destination = target.address
-        destination_key = target.key
     }
 }

@@ -104,7 +104,9 @@ final class VerbsStream {
     /// Copies as many bytes into frames as have room, and sends the frames that become full. Returns the number of those bytes.
     private func fill(with bytes: UnsafeRawBufferPointer) -> Int {
         var rest = bytes[...]
-        while !rest.isEmpty, capacity > 0 || filled > 0 && sendFrame() && capacity > 0 {
+        while !rest.isEmpty {
+            if capacity == 0, filled > 0 { _ = sendFrame() }
+            guard capacity > 0 else { break }
             let piece = UnsafeRawBufferPointer(rebasing: rest.prefix(capacity))
             outbox.write(piece, at: Self.place(of: sent) + VerbsFrame.headBytes + filled)
             filled += piece.count
