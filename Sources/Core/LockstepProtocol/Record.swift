@@ -28,6 +28,9 @@ package enum Record {
     /// The longest payload for a ring: any message fits into a ring whose peers have read everything.
     package static func payloadMax(ring size: Int) -> Int { size / 4 - headerSize }
 
+    /// The longest payload of which four records fit into one lap of a ring. With ``payloadMax(ring:)``, a quarter of each lap is padding.
+    package static func partMax(ring size: Int) -> Int { size / 4 - 2 * cacheLine }
+
     /// The longest payload that a claim may have. It is for a ring whose messages are rare, and cannot be sent in parts.
     package static func claimMax(ring size: Int) -> Int { size / 3 - headerSize }
 

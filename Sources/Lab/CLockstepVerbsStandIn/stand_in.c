@@ -65,6 +65,7 @@ struct queue_pair {
     // The numbers of writes that were posted, that have ended, and whose places a polled completion has freed.
     size_t depth, posted, ended, freed;
     size_t receives;
+    uint32_t inline_bytes;
     // The time at which the oldest write was first lost; 0 if it was not.
     double lost_since;
     // The bytes of a received write that are not in memory yet.
@@ -135,7 +136,8 @@ static struct queue_pair *destination(struct queue_pair *pair, const struct writ
     const struct lockstep_stand_in_faults there = device_of(peer->verbs.context)->faults;
     const uint32_t mtu = 128u << pair->path.path_mtu;
     const uint32_t packet_bytes = HEADER_BYTES + (write->source.length < mtu ? write->source.length : mtu);
-    const bool is_too_large = there.packet_bytes_max > 0 && packet_bytes > there.packet_bytes_max;
+    const bool is_too_large = (there.packet_bytes_max > 0 && packet_bytes > there.packet_bytes_max) ||
+                              (there.write_bytes_max > 0 && write->source.length > there.write_bytes_max);
     return here.is_cut_off || there.is_cut_off || (here.is_isolated && there.is_isolated) || is_too_large ? NULL : peer;
 }
 
@@ -237,7 +239,7 @@ static int post_send(struct ibv_qp *verbs, struct ibv_send_wr *request, struct i
     for (; request; request = request->next) {
         *refused = request;
         const bool is_inline = request->send_flags & IBV_SEND_INLINE;
-        if (verbs->state < IBV_QPS_RTS || (is_inline && request->sg_list->length > INLINE_BYTES_MAX)) return EINVAL;
+        if (verbs->state < IBV_QPS_RTS || (is_inline && request->sg_list->length > pair->inline_bytes)) return EINVAL;
         if ((uint32_t)(pair->posted - pair->freed) == pair->depth) return ENOMEM;
         struct write *write = &pair->writes[pair->posted++ % pair->depth];
         write->request = *request;
@@ -363,6 +365,10 @@ static struct ibv_mr *reg_mr(struct ibv_pd *verbs, void *base, size_t size, int 
         errno = ENOMEM;
         return NULL;
     }
+    if (access & IBV_ACCESS_RELAXED_ORDERING ? device->faults.refuses_relaxed_ordering : device->faults.refuses_strict_ordering) {
+        errno = EOPNOTSUPP;
+        return NULL;
+    }
     struct domain *domain = (struct domain *)verbs;
     struct registration *registration = create(verbs->context, sizeof *registration);
     const uint32_t key = ++last_number;
@@ -436,6 +442,8 @@ static struct ibv_qp *create_qp(struct ibv_pd *domain, struct ibv_qp_init_attr *
     struct queue_pair *pair = create(domain->context, sizeof *pair);
     pair->verbs = (struct ibv_qp){
         .context = domain->context, .pd = domain, .send_cq = wanted->send_cq, .recv_cq = wanted->recv_cq, .qp_num = ++last_number};
+    if (device_of(domain->context)->faults.grants_no_inline_bytes) wanted->cap.max_inline_data = 0;
+    pair->inline_bytes = wanted->cap.max_inline_data;
     pair->depth = wanted->cap.max_send_wr;
     pair->writes = calloc(pair->depth, sizeof *pair->writes);
     pair->next = queue_pairs;

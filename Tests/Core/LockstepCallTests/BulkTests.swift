@@ -1,11 +1,13 @@
 import Distributed
 import LockstepCoreTesting
+import LockstepProcesses
 import Testing
 
 @testable import Lockstep
 @testable import LockstepEncoding
 @testable import LockstepEngine
 @testable import LockstepFixtures
+@testable import LockstepProtocol
 @testable import LockstepThreads
 
 extension Blobs.Handle {
@@ -161,6 +163,48 @@ struct BulkTests {
             #expect(after.count == 2 * count - 1 && Set(after) == Set(digests))
             for handle in handles.dropLast() { #expect(try await handle.all() == after) }
         }
+    }
+
+    @Test("A durable replica takes large updates only up to its limit, also if many of them have waited in the ring")
+    func heldBytes() async throws {
+        let folder = try TemporaryFolder()
+        try await withCluster(of: 1, configure: { $0.dataDirectory = folder.path }) { nodes in
+            let options = onDedicatedThread { $0.durability = .everyMember }
+            let slow = try await nodes[0].host("slow", options: options) { Slow(actorSystem: $0) }
+            func held() async throws -> ResourceUse {
+                try #require(await nodes[0].report().resources.first { $0.kind == .unapplied })
+            }
+            let latches = ["held-bytes-1", "held-bytes-2"]
+            try await withThrowingDiscardingTaskGroup { tasks in
+                defer { for name in latches { Latch.named(name).open() } }
+                func append(_ count: Int, ofBytes size: Int) {
+                    for _ in 0..<count { tasks.addTask { try await slow.append(sizeOf: Blob(Blob.pattern(size, 1))) } }
+                }
+                // Updates of the ring fill the limit behind the first latch. The second latch and the large updates wait in the ring.
+                tasks.addTask { _ = try await slow.pass(latches[0]) }
+                await Latch.named(latches[0]).waitForArrivals(1)
+                append(84, ofBytes: 100_000)
+                while try await held().used < held().limit { try await Task.sleep(for: .milliseconds(10)) }
+                tasks.addTask { _ = try await slow.pass(latches[1]) }
+                try await Task.sleep(for: .milliseconds(100))
+                append(30, ofBytes: 1 << 20)
+                try await Task.sleep(for: .milliseconds(500))
+                Latch.named(latches[0]).open()
+                while Latch.named(latches[1]).arrivals == 0 { try await Task.sleep(for: .milliseconds(10)) }
+                for _ in 0..<15 {
+                    #expect(try await held().used < held().limit + 2 << 20)
+                    try await Task.sleep(for: .milliseconds(100))
+                }
+            }
+        }
+    }
+
+    @Test("Four parts of a long message fit into one lap of a ring", arguments: [4096, 1 << 16, 1 << 20])
+    func partsFillTheRing(size: Int) {
+        let length = Record.partMax(ring: size)
+        var place = 0
+        for _ in 0..<4 { place += Record.padding(before: length, at: place, ring: size) + Record.size(payload: length) }
+        #expect((size - 512...size).contains(place))
     }
 
     @Test("Each node receives each block once, and none sends more than one copy", arguments: 2...64)

@@ -74,7 +74,7 @@ struct NestedCollectionTests {
         var writer = StateWriter()
         writer.write(value, named: "value")
         try writer.finish().write(
-            to: OutgoingState(bytes: 0, messages: StateChunk.Slots(count: .max, size: 4096), send: send))
+            to: OutgoingState(messages: StateChunk.Slots(count: .max, size: 4096), send: send))
     }
 
     /// Expects that the chunks have the usual encoding of a value, and that the value can be read from them.
@@ -128,7 +128,7 @@ struct NestedCollectionTests {
         var writer = StateWriter()
         writer.write(ReplicatedArray([list, list, list]), named: "lists")
         let ends = Atomic(0)
-        let outgoing = try OutgoingState(bytes: 0, messages: StateChunk.Slots(count: .max, size: 1 << 16)) {
+        let outgoing = OutgoingState(messages: StateChunk.Slots(count: .max, size: 1 << 16)) {
             if !$0.goesOn { ends.add(1, ordering: .relaxed) }
         }
         try writer.finish().write(to: outgoing)

@@ -75,6 +75,8 @@ distributed actor Slow {
         return context.version
     }
 
+    distributed func append(sizeOf blob: Blob) { log.append(blob.count) }
+
     @Query
     distributed func numbers() -> [Int] { log }
 

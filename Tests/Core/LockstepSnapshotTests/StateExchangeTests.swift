@@ -32,7 +32,7 @@ struct StateExchangeTests {
     private func makeExchange(_ mesh: Mesh) throws -> StateExchange {
         let region = try SharedMemoryRegion(name: "exchange", size: 1 << 20)
         return StateExchange(pollers: Pollers(region, homes: [PollerHome()]), mesh: mesh) { node in
-            mesh.connected.withLock { $0.contains(node) } ? false : nil
+            mesh.connected.withLock { $0.contains(node) } ? .messages : nil
         }
     }
 

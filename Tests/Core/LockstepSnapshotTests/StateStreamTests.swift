@@ -18,15 +18,15 @@ private final class Wire: Sendable {
     var fractions: [Double] { box.fractions.withLock(\.self) }
 
     init(weight: Int) throws {
-        outgoing = try OutgoingState(bytes: weight) { [box] chunk in
+        let size = StateChunk.Slots.large.bytes
+        let block = weight > StateChunk.Slots.messages.size ? try SharedMemoryBlock(name: "state", size: size) : nil
+        outgoing = OutgoingState(through: block.map(ChunkMemory.shared)) { [box] chunk in
             box.fractions.withLock { $0.append(chunk.progress) }
             box.incoming.withLock(\.self)?.put(chunk)
         }
         taken = Mutex(outgoing)
-        let block = outgoing.block
-        let slots = outgoing.block == nil ? nil : outgoing.slots
         let mapped = try block.map { try SharedMemoryBlock(mapping: try #require($0.descriptor), size: $0.size) }
-        incoming = IncomingState(in: mapped, slots) { [outgoing] progress in
+        incoming = IncomingState(in: mapped.map(ChunkMemory.shared)) { [outgoing] progress in
             switch progress {
             case .taken(let count): outgoing.note(taken: count)
             case .isOver: outgoing.end(because: .isNotWanted)
@@ -184,7 +184,7 @@ struct StateStreamTests {
         writer.write(7, named: "count")
         writer.write("ab", named: "name")
         let sent = Mutex<[UInt8]>([])
-        try writer.finish().write(to: OutgoingState(bytes: 0) { chunk in sent.withLock { $0 += chunk.bytes } })
+        try writer.finish().write(to: OutgoingState { chunk in sent.withLock { $0 += chunk.bytes } })
         let text = sent.withLock(\.self).map { String(format: "%02X", $0) }.joined(separator: " ")
         let document = packageFolder.appending(path: "docs/internals/state-transfer.md")
         #expect(try String(contentsOf: document, encoding: .utf8).contains("\n\(text)\n"))
@@ -196,7 +196,7 @@ struct StateStreamTests {
         writer.write(Array(0..<9_000), named: "numbers")
         writer.write(["a": 1, "b": 2], named: "map")
         let chunks = Mutex<[StateChunk]>([])
-        let outgoing = try OutgoingState(bytes: 0) { chunk in chunks.withLock { $0.append(chunk) } }
+        let outgoing = OutgoingState { chunk in chunks.withLock { $0.append(chunk) } }
         outgoing.note(taken: 100)
         try writer.finish().write(to: outgoing)
         for seed in 0..<400 { try read(chunks.withLock(\.self), damagedBy: seed) }

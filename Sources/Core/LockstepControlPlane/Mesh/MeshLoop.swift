@@ -24,6 +24,8 @@ final class MeshLoop: SocketLoop {
     let sockets: SocketSet<MeshMessage, MeshConnection, Order>
     /// Nodes to call again, and when.
     private var recalls: [(node: MeshNode, due: Int64)] = []
+    /// The earliest time of the next renewal of each node's connection.
+    private var nextRenewals: [UInt64: Int64] = [:]
 
     init(_ plan: MeshPlan) throws(RendezvousError) {
         var listeners: [any ControlListener] = []
@@ -47,12 +49,7 @@ final class MeshLoop: SocketLoop {
         case .connectAgain(let node):
             recall(node, after: ControlLimit.retryNanosecondsMax)
         case .renew(let node):
-            closeIfBroken(node.id)
-            call(node)
-            // A switch to RDMA brings new memory, or else ends its connection by this time.
-            if connections.contains(where: { $0.id == node.id && $0.awaitsSwitchToRDMA }) {
-                recall(node, after: plan.silenceNanoseconds + ControlLimit.retryNanosecondsMax)
-            }
+            renew(node)
         case .closeIfBroken(let id):
             closeIfBroken(id)
         case .redial(let id):
@@ -70,6 +67,7 @@ final class MeshLoop: SocketLoop {
             sendPaced(on: link)
         case .disconnect(let id):
             recalls.removeAll { $0.node.id == id }
+            nextRenewals[id] = nil
             for link in connections where link.id == id {
                 sayGoodbye(on: link)
                 drop(link)
@@ -153,6 +151,19 @@ extension MeshLoop {
                 return plan.handler(.failed(node, .refused("The address of node \"\(node.name)\" is another user's.")))
             }
             add(MeshConnection(socket, called: node, plan))
+        }
+    }
+
+    /// Calls a node whose connection has broken. A path that breaks each new connection at once gets a pause between two calls.
+    private func renew(_ node: MeshNode) {
+        closeIfBroken(node.id)
+        let now = lockstep_monotonic_ns()
+        let due = max(now, nextRenewals[node.id, default: now])
+        nextRenewals[node.id] = due + ControlLimit.retryNanosecondsMax
+        recall(node, after: due - now)
+        // A switch to RDMA brings new memory, or else ends its connection by this time.
+        if connections.contains(where: { $0.id == node.id && $0.awaitsSwitchToRDMA }) {
+            recall(node, after: plan.silenceNanoseconds + ControlLimit.retryNanosecondsMax)
         }
     }
 

@@ -52,7 +52,7 @@ package final class RDMADevice: Sendable {
             logger.warning("an RDMA link has broken", metadata: ["device": "\(device)", "because": "\(reason)"])
         case .pinFailure(let reason):
             logger.warning(
-                "large values are copied, because their buffers cannot be registered for RDMA",
+                "large values and states are copied, because their buffers cannot be registered for RDMA",
                 metadata: ["device": "\(device)", "because": "\(reason)"])
         }
     }

@@ -9,17 +9,15 @@ struct PinnedMemory: Sendable {
 
     /// Maps zeroed memory, places its parts, and only then registers it, because a registered page cannot move.
     ///
-    /// - Parameters:
-    ///   - homes: The NUMA node of each part; nil for any node.
-    ///   - isWritable: True if the peers of the domain's queue pairs may write the memory.
-    init(partBytes: Int, on homes: [Int?], in domain: VerbsHandle, isWritable: Bool) throws(FabricError) {
+    /// - Parameter homes: The NUMA node of each part; nil for any node.
+    init(partBytes: Int, on homes: [Int?], in domain: VerbsHandle, for access: VerbsHandle.Access) throws(FabricError) {
         let mapping = try RegionCopy(placeable: partBytes * homes.count)
         region = mapping.region
         for case let (part, home?) in homes.enumerated() {
             try region.prefer(numaNode: home, for: part * partBytes..<(part + 1) * partBytes)
         }
         (registration, keys) = try VerbsHandle.memory(
-            region.bytes(0..<region.size), of: mapping, in: domain, for: isWritable ? .orderedWrites : .reading)
+            region.bytes(0..<region.size), of: mapping, in: domain, for: access)
     }
 
     /// The location at which a peer writes the first byte.

@@ -6,7 +6,6 @@ import Synchronization
 ///
 /// Each block is one waking write. Its completion at the receiver says that all its bytes are in memory, also under relaxed ordering.
 final class VerbsBlocks: BlockChannel {
-    private let connection: VerbsConnection
     private let queue: VerbsSendQueue
     private let port: VerbsPort
     /// The buffers of the writes that have not completed, oldest first. The device may read them until then.
@@ -15,8 +14,7 @@ final class VerbsBlocks: BlockChannel {
     var exposures: [BlockExposure] = []
 
     init(_ memory: VerbsMemory) {
-        connection = memory.blockConnection
-        queue = VerbsSendQueue(connection, of: memory)
+        queue = VerbsSendQueue(memory.blockConnection, of: memory)
         port = memory.port
     }
 
@@ -32,7 +30,7 @@ final class VerbsBlocks: BlockChannel {
     }
 
     func poll() {
-        if !exposures.isEmpty { arrived += UInt64(connection.takeWakes()) }
+        if !exposures.isEmpty { arrived += UInt64(queue.connection.takeWakes()) }
         guard !sources.isEmpty else { return }
         queue.takeCompletions()
         sources.removeFirst(sources.count - Int(queue.posted - queue.completed))
@@ -40,12 +38,12 @@ final class VerbsBlocks: BlockChannel {
 
     /// Lets the next block wake the thread. Returns false if a write may yet fail, which the thread must notice.
     func prepareToPark() -> Bool {
-        if !exposures.isEmpty, connection.arm() { poll() }
+        if !exposures.isEmpty, queue.connection.arm() { poll() }
         return queue.isIdle
     }
 
     /// Stops all writes in both directions.
-    func fence() { connection.fence() }
+    func fence() { queue.connection.fence() }
 }
 
 extension VerbsPort: BufferPinner {

@@ -11,6 +11,14 @@ struct VerbsConnection: Sendable {
         let inlineBytes: Int
     }
 
+    /// The numbers that a peer needs for connecting to both queue pairs.
+    struct Numbers: Codable, Sendable {
+        let sender: UInt32
+        let receiver: UInt32
+        /// The sequence number of the sender's first packet.
+        let firstPacket: UInt32
+    }
+
     let sender: End
     let receiver: End
     private let down = Fence()
@@ -20,7 +28,7 @@ struct VerbsConnection: Sendable {
 
     /// - Parameter domain: The domain of the memory that the peer may write.
     init(
-        announcedAt completionChannel: VerbsHandle, on port: VerbsPort, limits: lockstep_verbs_port,
+        announcedAt completionChannel: VerbsHandle?, on port: VerbsPort, limits: lockstep_verbs_port,
         receivingIn domain: VerbsHandle
     ) throws(FabricError) {
         let settings = port.settings
@@ -50,13 +58,19 @@ struct VerbsConnection: Sendable {
         receiver = End(queuePair: receiving, completions: received, number: request.number, inlineBytes: 0)
     }
 
-    /// Connects both queue pairs with those of the peer's connection at an index.
+    /// Returns a sequence number that the late packets of an earlier connection are unlikely to have.
+    static func randomFirstPacket() -> UInt32 { .random(in: 0..<1 << 24) }
+
+    func numbers(firstPacket: UInt32) -> Numbers {
+        Numbers(sender: sender.number, receiver: receiver.number, firstPacket: firstPacket)
+    }
+
+    /// Connects both queue pairs with those of a peer's connection.
     func connect(
-        at index: Int, from choice: RDMAChoice, to peer: VerbsEndpoint, by path: lockstep_verbs_path,
-        firstPacket: UInt32
+        to peer: Numbers, from choice: RDMAChoice, by path: lockstep_verbs_path, firstPacket: UInt32
     ) throws(FabricError) {
-        try Self.connect(sender, from: choice, by: path, peer.receivers[index], firstPacket)
-        try Self.connect(receiver, from: choice, by: path, peer.senders[index], peer.firstPacket)
+        try Self.connect(sender, from: choice, by: path, peer.receiver, firstPacket)
+        try Self.connect(receiver, from: choice, by: path, peer.sender, peer.firstPacket)
         let result = lockstep_verbs_receive(receiver.queuePair.pointer, UInt32(Self.receives))
         guard result == 0 else {
             throw .system("The RDMA device refuses receive requests", -result, mend: "Use another port.")

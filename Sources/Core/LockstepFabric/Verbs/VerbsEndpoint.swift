@@ -86,9 +86,14 @@ package struct VerbsEndpoint: Sendable, Equatable {
         needsGlobalHeader = isEthernet || source.attributes.needs_global_header != 0 || settings.trafficClass != nil
         self.inboxes = inboxes
         secret = .random(in: 1 << 63 ... .max)
-        firstPacket = .random(in: 0..<1 << 24)
+        firstPacket = VerbsConnection.randomFirstPacket()
         senders = connections.map(\.sender.number)
         receivers = connections.map(\.receiver.number)
+    }
+
+    /// Returns the numbers of the connection at an index.
+    func numbers(at index: Int) -> VerbsConnection.Numbers {
+        VerbsConnection.Numbers(sender: senders[index], receiver: receivers[index], firstPacket: firstPacket)
     }
 
     /// Throws if the ports would drop each other's packets because of their partition keys.

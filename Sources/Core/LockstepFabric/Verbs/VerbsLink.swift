@@ -19,7 +19,6 @@ final class VerbsLink: RemoteLink {
     }
 
     private let memory: VerbsMemory
-    private let connection: VerbsConnection
     private let stream: VerbsStream
     private let own: Region
     private let peerRegion: Region
@@ -32,7 +31,6 @@ final class VerbsLink: RemoteLink {
         self.memory = memory
         own = memory.port.own.region
         peerRegion = memory.copy.region
-        connection = memory.connections[channel.number]
         stream = VerbsStream(channel.number, of: memory)
         verbsBlocks = channel == .polling ? VerbsBlocks(memory) : nil
     }
@@ -116,7 +114,7 @@ final class VerbsLink: RemoteLink {
         // A peer that is gone takes nothing any more.
         if memory.isOpen { stream.drain() }
         expected = .nothing
-        connection.fence()
+        stream.queue.connection.fence()
         verbsBlocks?.fence()
     }
 

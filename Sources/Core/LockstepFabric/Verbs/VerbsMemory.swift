@@ -16,8 +16,14 @@ package final class VerbsMemory: RemoteMemory {
     /// The connection of each channel, then that of the ``VerbsMessages``, and last that of the ``VerbsBlocks``.
     let connections: [VerbsConnection]
     let messageChannel: (handle: VerbsHandle, descriptor: Int32)
-    private let agreement = Mutex<(peer: VerbsEndpoint, packetSize: VerbsPacketSize)?>(nil)
+    private let agreement = Mutex<Agreement?>(nil)
     private let isClosed = Atomic<Bool>(false)
+
+    private struct Agreement {
+        let peer: VerbsEndpoint
+        let path: lockstep_verbs_path
+        let packetSize: VerbsPacketSize
+    }
 
     /// Returns the bytes that a node locks for each peer, given the larger of their numbers of pollers.
     package static func lockedBytes(pollers: Int) -> Int {
@@ -38,8 +44,8 @@ package final class VerbsMemory: RemoteMemory {
         let channels = FabricChannel.all(pollers: max(pollers, port.own.pollers))
         let homes = channels.map(port.own.numaNode(of:)) + [nil]
         let domain = try VerbsHandle.domain(on: port.device)
-        inboxes = try PinnedMemory(partBytes: VerbsStream.ringBytes, on: homes, in: domain, isWritable: true)
-        outboxes = try PinnedMemory(partBytes: VerbsStream.ringBytes, on: homes, in: port.domain, isWritable: false)
+        inboxes = try PinnedMemory(partBytes: VerbsStream.ringBytes, on: homes, in: domain, for: .orderedWrites)
+        outboxes = try PinnedMemory(partBytes: VerbsStream.ringBytes, on: homes, in: port.domain, for: .reading)
         messageChannel = try VerbsHandle.channel(on: port.device)
         let ofStreams = (channels.map(port.completionChannel(of:)) + [messageChannel.handle]).map { ($0, domain) }
         var connections: [VerbsConnection] = []
@@ -95,18 +101,21 @@ package final class VerbsMemory: RemoteMemory {
     private func connect(_ own: VerbsEndpoint, to peer: VerbsEndpoint, by route: VerbsRoute) throws(FabricError) {
         let path = route.path(from: own, at: source.choice, to: peer, port.settings)
         for (index, connection) in connections.enumerated() {
-            try connection.connect(at: index, from: source.choice, to: peer, by: path, firstPacket: own.firstPacket)
+            try connection.connect(
+                to: peer.numbers(at: index), from: source.choice, by: path, firstPacket: own.firstPacket)
         }
         let packetSize = VerbsPacketSize(bytes: path.mtu, portBytes: min(own.mtu, peer.mtu))
-        agreement.withLock { $0 = (peer, packetSize) }
+        agreement.withLock { $0 = Agreement(peer: peer, path: path, packetSize: packetSize) }
     }
 
-    private var agreed: (peer: VerbsEndpoint, packetSize: VerbsPacketSize) {
+    private var agreed: Agreement {
         guard let agreed = agreement.withLock({ $0 }) else { preconditionFailure("a peer must be connected first") }
         return agreed
     }
 
     var peerEndpoint: VerbsEndpoint { agreed.peer }
+
+    var path: lockstep_verbs_path { agreed.path }
 
     /// The index of the connection and of the rings of the ``VerbsMessages``. It is that of the last stream.
     var messageNumber: Int { connections.count - 2 }

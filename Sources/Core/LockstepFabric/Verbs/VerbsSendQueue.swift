@@ -7,7 +7,7 @@ import CLockstep
 final class VerbsSendQueue {
     private static let deviceMend = "Look for an error of the adapter in the kernel's log."
 
-    private let connection: VerbsConnection
+    let connection: VerbsConnection
     private let memory: VerbsMemory
     private let depth: UInt64
     private let counters: VerbsCounters

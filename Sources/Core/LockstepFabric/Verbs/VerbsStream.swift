@@ -17,7 +17,6 @@ final class VerbsStream {
     private static let drainTime: Int64 = 5_000_000
 
     let queue: VerbsSendQueue
-    private let connection: VerbsConnection
     private let backlogMax: Int
     private let inbox: PeerRegion
     private let outbox: Region
@@ -48,8 +47,7 @@ final class VerbsStream {
     init(_ number: Int, of memory: VerbsMemory) {
         let place = number * Self.ringBytes
         let peer = memory.peerEndpoint
-        connection = memory.connections[number]
-        queue = VerbsSendQueue(connection, of: memory)
+        queue = VerbsSendQueue(memory.connections[number], of: memory)
         backlogMax = memory.port.settings.backlogBytesMax
         inbox = memory.inboxes.region.peerRegion.part(at: place, count: Self.ringBytes)
         outbox = Region(base: memory.outboxes.region.base + place, size: Self.ringBytes)
@@ -184,7 +182,7 @@ final class VerbsStream {
     /// Earlier writes are not announced, so the caller must ``receive(_:)`` afterwards.
     func arm() -> Bool {
         defer { takeWakes() }
-        return connection.arm()
+        return queue.connection.arm()
     }
 
     /// True if the peer has woken this end for a frame that an earlier write still holds up. That write will wake nobody.
@@ -194,7 +192,7 @@ final class VerbsStream {
     func takeWoken() -> Bool { exchange(&hasBeenWoken, with: false) }
 
     private func takeWakes() {
-        let count = connection.takeWakes()
+        let count = queue.connection.takeWakes()
         unmatchedWakes += count
         if count > 0 { hasBeenWoken = true }
     }

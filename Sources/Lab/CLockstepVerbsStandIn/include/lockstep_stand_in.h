@@ -25,6 +25,12 @@ struct lockstep_stand_in_faults {
     bool reorders;
     // The device refuses to register more bytes at once; 0 for no limit.
     size_t registration_bytes_max;
+    // The device registers memory only with relaxed ordering, or only without it.
+    bool refuses_strict_ordering, refuses_relaxed_ordering;
+    // A new queue pair gets no inline bytes, although its request succeeds.
+    bool grants_no_inline_bytes;
+    // Writes of more bytes do not reach the device; 0 for no limit.
+    uint32_t write_bytes_max;
     // Packets with more bytes, including their headers, do not reach the device; 0 for no limit.
     uint32_t packet_bytes_max;
 };

@@ -98,7 +98,7 @@ package final class SimulatedMember: @unchecked Sendable {
         self.present = present
         let port = Port(present.view.me)
         exchange = StateExchange(pollers: pollers, mesh: port, messages: Self.messages) { [unowned port] in
-            port.isConnected(with: $0) ? false : nil
+            port.isConnected(with: $0) ? .messages : nil
         }
         calls = MemberCalls(pollers: pollers)
         probation = Probation(pollers: pollers, mesh: port)

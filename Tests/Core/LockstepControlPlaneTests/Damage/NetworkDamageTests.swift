@@ -70,7 +70,7 @@ struct NetworkDamageTests {
             .follow(node),
             .following(true),
             .giveState(group: "bank", request: 1, view: 5),
-            .state(request: 1, position: 40, updates: 39, executed: [1, 2], slots: .large),
+            .state(request: 1, position: 40, updates: 39, executed: [1, 2], way: .sharedMemory),
             .chunk(
                 request: 1,
                 StateChunk(number: 0, size: 3, bytes: [1, 2, 3], goesOn: false, isLast: true, progress: 0.5)),
@@ -82,7 +82,6 @@ struct NetworkDamageTests {
             switch message {
             case .view(let view): _ = view.view
             case .follow(let node): _ = node.record
-            case .state(_, _, _, _, let slots?) where slots.isSound: _ = slots.bytes
             default: break
             }
             return message.bytes

@@ -147,6 +147,21 @@ struct MeshRDMATests {
         for member in pair { #expect(try await member.kinds(count: 1) == [Member.disconnected]) }
     }
 
+    @Test("A path that breaks each new connection is called at most twenty times a second")
+    func renewalsPause() async throws {
+        let pair = try await members { _ in .byName }
+        let start = now()
+        for _ in 0..<6 {
+            pair[0].mesh.renew(pair[1].mesh.own)
+            for member in pair { _ = try await member.connection() }
+            for member in pair { member.forget() }
+            pair[1].mesh.disconnect(pair[0].mesh.own.id)
+            _ = try await pair[0].kinds(count: 1)
+        }
+        let pauses = (now() - start) / ControlLimit.retryNanosecondsMax
+        #expect(pauses >= 5)
+    }
+
     /// Returns two nodes that prefer RDMA, on the hosts 1 and 2.
     private func members(in rig: Rig) async throws -> [Member] {
         var pair: [Member] = []
@@ -247,6 +262,12 @@ struct MeshRDMATests {
         }
 
         deinit { mesh.close() }
+
+        /// Forgets all earlier events.
+        func forget() {
+            outcome.text.withLock { $0 = nil }
+            outcome.kinds.withLock { $0 = [] }
+        }
 
         /// Returns the reason for the fabric that connects the node.
         func connection() async throws -> String { try await text(connected: true) }

@@ -270,6 +270,68 @@ struct VerbsClusterTests {
         await leave(nodes)
     }
 
+    @Test("A large state, and a large log, go from buffer to buffer in few writes", arguments: [false, true])
+    func largeStates(isDurable: Bool) async throws {
+        let rig = try Rig(failureTimeout: .seconds(60))
+        let transfer = try await Transfer(in: rig, isDurable: isDurable)
+        let locked = try rig.hosts.lockedBytes
+        let before = try transfer.sourceCounts
+        try await transfer.run()
+        let after = try transfer.sourceCounts
+        // In messages, the 768 chunks would take about one write each. The view changes take most of these writes.
+        #expect(after.requests - after.promises - (before.requests - before.promises) < 384)
+        #expect(after.registrations == 1 && transfer.newcomer.membership.rdmaCounts?.registrations == 1)
+        while try rig.hosts.lockedBytes > locked { try await Task.sleep(for: .milliseconds(10)) }
+        await leave(transfer.nodes)
+    }
+
+    @Test(
+        "A state travels in messages if its sender or its receiver cannot lock a buffer",
+        .enabled(if: !RDMAHosts.areEmulated), arguments: [[1, 2], [3]])
+    func statesWithoutLockedMemory(hosts: [Int]) async throws {
+        let rig = try Rig()
+        let transfer = try await Transfer(in: rig)
+        for host in hosts { rig.hosts.changeFaults(of: host) { $0.registration_bytes_max = 1 << 20 } }
+        try await transfer.run()
+        await leave(transfer.nodes)
+    }
+
+    @Test(
+        "A transfer whose connection fails begins again, and the other connections stay",
+        .enabled(if: !RDMAHosts.areEmulated), arguments: [false, true])
+    func failedWindow(isDurable: Bool) async throws {
+        let rig = try Rig()
+        let transfer = try await Transfer(in: rig, isDurable: isDurable)
+        let source = transfer.nodes[0].membership.me.incarnation
+        let memory = transfer.newcomer.membership.inbox.memory(of: source)
+        rig.hosts.changeFaults(of: 3) { $0.write_bytes_max = 1 << 19 }
+        async let end: Void = transfer.run()
+        while try #require(transfer.newcomer.membership.rdmaCounts).registrations < 2 {
+            try await Task.sleep(for: .milliseconds(10))
+        }
+        rig.hosts.changeFaults(of: 3) { $0.write_bytes_max = 0 }
+        try await end
+        #expect(transfer.newcomer.membership.inbox.memory(of: source) === memory)
+        await leave(transfer.nodes)
+    }
+
+    @Test(
+        "Devices that refuse a kind of ordering, or grant no inline bytes, form a cluster",
+        .enabled(if: !RDMAHosts.areEmulated))
+    func pickyDevices() async throws {
+        let rig = try Rig()
+        rig.hosts.changeFaults(of: 1) { $0.refuses_strict_ordering = true }
+        rig.hosts.changeFaults(of: 2) { $0.refuses_relaxed_ordering = true }
+        rig.hosts.changeFaults(of: 3) { $0.grants_no_inline_bytes = true }
+        let nodes = try await rig.found()
+        let handles = try await hostEverywhere("blobs", on: nodes) { Blobs(actorSystem: $0) }
+        let bytes = Blob.pattern(1_000_003, 1)
+        _ = try await handles[2].read("", handles[2].makeBlob(bytes), keeping: false)
+        for handle in handles { #expect(try await handle.all() == [Blob(bytes).digest]) }
+        #expect(nodes.map { $0.membership.rdmaCounts?.registrations } == [1, 1, 1])
+        await leave(nodes)
+    }
+
     @Test(
         "Updates have the right results although the devices reorder their writes", .enabled(if: !RDMAHosts.areEmulated)
     )
@@ -290,6 +352,41 @@ struct VerbsClusterTests {
         await reordering.value
         #expect(nodes[0].membership.view.number == view)
         await leave(nodes)
+    }
+}
+
+/// A cluster whose first three nodes have a large state, which a newcomer on the third host is about to get.
+private struct Transfer {
+    static let bytes = 24 << 20
+
+    let nodes: [Node]
+    private let folder: TemporaryFolder
+    private let options: GroupOptions
+    private var digests: [UInt64] = []
+
+    var newcomer: Node { nodes[3] }
+
+    init(in rig: Rig, isDurable: Bool = false) async throws {
+        folder = try TemporaryFolder()
+        options = isDurable ? GroupOptions(durability: .everyMember) : GroupOptions()
+        let founders = try await rig.found { [path = folder.path] in $0.dataDirectory = "\(path)/\($0.name)" }
+        let blobs = try await hostEverywhere("blobs", on: founders, options: options) { Blobs(actorSystem: $0) }[0]
+        // These updates fit into the ring, and so lock no buffer.
+        for seed in 0..<128 {
+            digests.append(try await blobs.read("", Blob(Blob.pattern(Self.bytes / 128, seed)), keeping: true))
+        }
+        var configuration = rig.configuration("late", on: 3)
+        configuration.dataDirectory = "\(folder.path)/late"
+        nodes = founders + [try await rig.join(configuration)]
+    }
+
+    /// The counts of the member that the newcomer asks first.
+    var sourceCounts: NodeStatus.RDMA { get throws { try #require(nodes[0].membership.rdmaCounts) } }
+
+    /// Hosts the group on the newcomer, and checks its state.
+    func run() async throws {
+        let blobs = try await newcomer.host("blobs", options: options) { Blobs(actorSystem: $0) }
+        #expect(try await blobs.keptBlobs().map(\.digest) == digests)
     }
 }
 

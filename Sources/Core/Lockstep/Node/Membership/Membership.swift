@@ -126,7 +126,7 @@ public actor Membership {
         // No task sees view 0: the join returns when a real one is published.
         self.feed = try feed ?? ViewFeed(ClusterView(MembershipView(number: 0, members: [me]), me: me))
         exchange = StateExchange(pollers: resources.pollers, mesh: rendezvous.mesh) {
-            inbox.memory(of: $0).map { $0 is SharedPeerMemory }
+            inbox.memory(of: $0).map(StateExchange.Route.init)
         }
         thread = MembershipThread(waker: resources.region.waker(of: .membership))
         fabric = NodeFabric(own: resources.region, me: me.peer, channel: .membership)

@@ -79,7 +79,7 @@ final class MeshInbox: Sendable {
         case .wantedVoters(let voters, let view):
             guard member?.view.members.contains(where: { $0.incarnation == node }) == true else { return }
             member?.tell { $0.machine.noteWanted(voters, in: view) }
-        case .giveState, .state, .chunk, .tookChunks, .noState:
+        case .giveState, .state, .window, .chunk, .tookChunks, .noState:
             member?.exchange.take(message, from: node, descriptor)
         }
     }

@@ -182,6 +182,9 @@ package final class BulkStore: Sendable {
 
     // MARK: - Receiving
 
+    /// False if no descriptor that this node has received so far is still to be taken: a descriptor is sent only after its message has arrived.
+    var mayHaveMessages: Bool { state.withLock { !$0.messages.isEmpty || !$0.mapped.isEmpty } }
+
     /// Returns the message that a descriptor stands for, once; nil if this node lacks it.
     func take(_ descriptor: BulkDescriptor) -> SharedBytes? {
         let (kept, buffer) = state.withLock {

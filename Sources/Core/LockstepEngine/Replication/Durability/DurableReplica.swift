@@ -40,8 +40,6 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
     package private(set) var hasVoted: [Int: Bool] = [:]
     /// True if messages are taken beyond the limit, because the view ends.
     private var takesAll = false
-    /// The number of messages that are still taken one by one, after a descriptor. A batch of descriptors would far exceed ``heldBytesMax``.
-    @exclusivity(unchecked) private var singleTakesLeft = 0
     /// Nil unless the poller runs the entries that came during the replay.
     private var catchUp: CatchUp?
     /// The closure of ``whenCaughtUp(_:)``, and the end of the log at that call.
@@ -175,12 +173,10 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
         guard let session else { return (false, false) }
         var hasRoom: Bool { session.heldBytes.load(ordering: .relaxed) < Self.heldBytesMax || catchUp != nil }
         var hasTaken = false
-        while takesAll || hasRoom,
-            case let batch = try messages.take(from: &core, upTo: singleTakesLeft > 0 ? 1 : MessageBuffer.capacity),
-            !batch.isEmpty
-        {
+        // A batch of descriptors would far exceed the limit.
+        let batchSize = queue.bulk?.mayHaveMessages == true ? 1 : MessageBuffer.capacity
+        while takesAll || hasRoom, case let batch = try messages.take(from: &core, upTo: batchSize), !batch.isEmpty {
             hasTaken = true
-            singleTakesLeft = max(0, singleTakesLeft - 1)
             for message in batch { try order(message, from: &own) }
         }
         flush()
@@ -208,7 +204,6 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
     /// Logs a message of the ring, or the large update that it stands for.
     private func order(_ message: OrderedMulticast.Message, from own: inout OwnMessages) throws(ProtocolError) {
         guard let update = try queue.takeBulk(message.payload) else { return order(message, own.take(message)) }
-        singleTakesLeft = MessageBuffer.capacity
         update.withUnsafeBytes {
             order(
                 OrderedMulticast.Message(sender: message.sender, position: message.position, payload: $0),

@@ -12,10 +12,11 @@ package enum ClusterMessage: Codable, Sendable {
     /// The answer to `follow`: true if the node may follow the views.
     case following(Bool)
     /// A replica needs the state of a group in a view. All later messages of the transfer carry `request`.
-    case giveState(group: String, request: UInt64, view: UInt64, log: LogRequest? = nil)
-    /// Announces the state at a position. Its chunks follow in slots of the memory that comes with this message, or in
-    /// messages.
-    case state(request: UInt64, position: UInt64, updates: UInt64, executed: [UInt64], slots: StateChunk.Slots?)
+    case giveState(group: String, request: UInt64, view: UInt64, log: LogRequest? = nil, acceptsWindow: Bool = true)
+    /// Announces the state at a position, and the way by which its chunks follow.
+    case state(request: UInt64, position: UInt64, updates: UInt64, executed: [UInt64], way: StateChunk.Way)
+    /// The receiver's end of the window that the announcement of a state has offered.
+    case window(request: UInt64, VerbsWindow.Endpoint)
     case chunk(request: UInt64, StateChunk)
     /// The receiver has taken `count` chunks; `.max` means that it wants no more.
     case tookChunks(request: UInt64, count: UInt64)

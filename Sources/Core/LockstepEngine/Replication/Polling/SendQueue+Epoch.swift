@@ -115,7 +115,7 @@ extension SendQueue {
         guard let whole = try? takeBulk(payload), bulk?.injectedBug.withLock(\.self) != .carryDescriptor else {
             return carryover.append(payload, waiting: waiting)
         }
-        carryover.append(whole, inPartsOf: payloadMax - MessagePart.overhead, waiting: waiting)
+        carryover.append(whole, inPartsOf: partBytes - MessagePart.overhead, waiting: waiting)
     }
 
     /// Replaces the timers of the carryover, since each that a replica refuses would end another view. The next view proposes them anew.

@@ -15,7 +15,7 @@ extension SendQueue {
         var offset = 0
         do {
             while true {
-                let end = min(size, offset + (isSpreading ? spreadBytesMax : payloadMax) - MessagePart.overhead)
+                let end = min(size, offset + (isSpreading ? spreadBytesMax : partBytes) - MessagePart.overhead)
                 let part = message.withBytes { MessagePart(id: id, of: $0).piece(offset..<end).message(of: header) }
                 let waiting = end == size ? caller : .posting(deadline: caller.deadline)
                 if end < size { try Task.checkCancellation() }

@@ -11,6 +11,8 @@ import Synchronization
 package final class SendQueue: Sendable {
     /// The size of the longest message in one piece, in bytes.
     let payloadMax: Int
+    /// The size of the parts in which a longer message takes the ring, in bytes.
+    let partBytes: Int
     /// Nil if longer messages are refused.
     let parts: PartBudget?
     /// Nil if longer messages travel only in parts.
@@ -222,6 +224,7 @@ package final class SendQueue: Sendable {
         // A message of the catalogue has the whole schema of an actor.
         let limit = group == CatalogueGroup.group ? Record.claimMax : Record.payloadMax
         payloadMax = ringSize > 0 ? limit(ringSize) : 0
+        partBytes = Record.partMax(ring: ringSize)
         state = Mutex(State())
     }
 

@@ -6,8 +6,8 @@ import Synchronization
 ///
 /// One thread reads the chunks, and waits here; other threads report arriving chunks.
 final class IncomingState: Sendable {
-    private let block: SharedMemoryBlock?
-    private let slots: StateChunk.Slots?
+    private let memory: ChunkMemory?
+    private let slots = StateChunk.Slots.large
     private let tell: @Sendable (Progress) -> Void
     private let state = Mutex(State())
     private let sleeper = Sleeper()
@@ -62,13 +62,9 @@ final class IncomingState: Sendable {
         }
     }
 
-    /// Creates a state whose chunks arrive in the slots of `block`, or in messages if that is nil.
-    init(
-        in block: SharedMemoryBlock? = nil, _ slots: StateChunk.Slots? = nil,
-        tell: @escaping @Sendable (Progress) -> Void
-    ) {
-        self.block = block
-        self.slots = slots
+    /// Creates a state whose chunks arrive in the slots of `memory`, or in messages if that is nil.
+    init(in memory: ChunkMemory? = nil, tell: @escaping @Sendable (Progress) -> Void) {
+        self.memory = memory
         self.tell = tell
     }
 
@@ -92,7 +88,7 @@ final class IncomingState: Sendable {
 
     private func isSound(_ chunk: StateChunk, in state: borrowing State) -> Bool {
         guard chunk.number == state.arrived, !state.hasLast, !(chunk.isLast && chunk.goesOn) else { return false }
-        guard let slots else { return chunk.size == chunk.bytes.count }
+        guard memory != nil else { return chunk.size == chunk.bytes.count }
         return chunk.bytes.isEmpty && (0...slots.size).contains(chunk.size) && state.chunks.count < slots.count
     }
 
@@ -117,7 +113,9 @@ final class IncomingState: Sendable {
     /// - Throws: ``StateInterruption``, or ``WireError`` if the chunks are damaged.
     func next(after former: consuming Part?) throws -> Part {
         release(former)
-        return part(try waitForChunk())
+        let chunk = try waitForChunk()
+        if case .window(let window) = memory { try waitForBytes(of: chunk, in: window) }
+        return part(chunk)
     }
 
     /// Joins the rest of a part that goes on with the next chunks, until their last value is complete or they have `bytesMax` bytes.
@@ -138,8 +136,8 @@ final class IncomingState: Sendable {
 
     private func part(_ chunk: StateChunk) -> Part {
         let place: Part.Place =
-            if let block, let slots {
-                .slot(block, slots.range(of: chunk.number, chunk.size))
+            if let memory {
+                .slot(memory.block, slots.range(of: chunk.number, chunk.size))
             } else {
                 .own(chunk.bytes)
             }
@@ -153,6 +151,17 @@ final class IncomingState: Sendable {
             if let chunk { return chunk }
             if let interruption { throw interruption }
             sleeper.sleep(since: wakes)
+        }
+    }
+
+    /// Waits for the write of a chunk, which the chunk's message may have overtaken.
+    private func waitForBytes(of chunk: StateChunk, in window: VerbsWindow) throws {
+        let deadline = now() + ControlLimit.silenceNanoseconds
+        while window.arrived <= chunk.number {
+            let wakes = sleeper.wakes
+            if let interruption = state.withLock(\.interruption) { throw interruption }
+            guard now() < deadline else { throw StateInterruption.windowFailed }
+            sleeper.sleep(since: wakes, until: now() + ChunkMemory.windowPause)
         }
     }
 

@@ -6,7 +6,7 @@ import Synchronization
 /// One thread writes the chunks, and waits here; other threads report which chunks were taken.
 final class OutgoingState: Sendable {
     /// The memory in which chunks travel; nil if they travel in messages.
-    let block: SharedMemoryBlock?
+    let memory: ChunkMemory?
     let slots: StateChunk.Slots
     private let send: @Sendable (StateChunk) throws -> Void
     private let state = Mutex(State())
@@ -19,26 +19,19 @@ final class OutgoingState: Sendable {
         var written: UInt64 = 0
         /// The fraction of the state that was sent, from 0 to 1.
         var progress = 0.0
+        /// The receiver's end of the window; nil until the receiver has answered.
+        var peer: VerbsWindow.Endpoint?
         var interruption: StateInterruption?
     }
 
-    /// Prepares to send a state whose approximate size is `bytes`.
-    ///
-    /// - Parameters:
-    ///   - handsOverMemory: False if chunks have to travel in messages.
-    ///   - messages: The capacity of such messages.
+    /// Prepares to send a state through some memory, or else in messages of the given capacity.
     init(
-        bytes: Int, handsOverMemory: Bool = true, messages: StateChunk.Slots = .messages,
+        through memory: ChunkMemory? = nil, messages: StateChunk.Slots = .messages,
         send: @escaping @Sendable (StateChunk) throws -> Void
-    ) throws {
+    ) {
+        self.memory = memory
+        slots = memory == nil ? messages : .large
         self.send = send
-        if handsOverMemory, bytes > messages.size {
-            slots = .large
-            block = try SharedMemoryBlock(name: "lockstep-state", size: slots.bytes)
-        } else {
-            slots = messages
-            block = nil
-        }
     }
 
     /// The fraction of the state that was sent, from 0 to 1.
@@ -52,6 +45,9 @@ final class OutgoingState: Sendable {
 
     /// Records the number of chunks that the receiver has taken.
     func note(taken: UInt64) { change { $0.taken = max($0.taken, taken) } }
+
+    /// Records the receiver's end of the window.
+    func note(_ peer: VerbsWindow.Endpoint) { change { $0.peer = $0.peer ?? peer } }
 
     /// Ends the transfer, because the rest of the state is no longer awaited.
     func end(because interruption: StateInterruption) {
@@ -70,23 +66,26 @@ final class OutgoingState: Sendable {
     /// - Throws: ``StateInterruption``.
     func waitForRoom(for number: UInt64) throws {
         state.withLock { $0.written = number }
+        try wait { number < $0.taken + UInt64(slots.count) ? () : nil }
+    }
+
+    /// Waits until `result` returns a value. With a pause in nanoseconds, it also asks again without a wake-up.
+    private func wait<Value: Sendable>(pausing pause: Int64? = nil, for result: (State) -> Value?) throws -> Value {
         while true {
             let wakes = sleeper.wakes
-            let (hasRoom, interruption) = state.withLock {
-                (number < $0.taken + UInt64(slots.count), $0.interruption)
-            }
-            if let interruption { throw interruption }
-            if hasRoom { return }
-            sleeper.sleep(since: wakes)
+            let state = state.withLock(\.self)
+            if let interruption = state.interruption { throw interruption }
+            if let value = result(state) { return value }
+            sleeper.sleep(since: wakes, until: pause.map { now() + $0 })
         }
     }
 
-    /// The memory for a chunk that travels in shared memory.
+    /// The memory for a chunk that does not travel in a message.
     func slot(_ number: UInt64) -> UnsafeMutableRawBufferPointer? {
-        block?.bytesToWrite(slots.range(of: number, slots.size))
+        memory?.block.bytesToWrite(slots.range(of: number, slots.size))
     }
 
-    /// Sends a chunk that fits; in shared memory it need not be copied if it is there already.
+    /// Sends a chunk that fits. The chunk is not copied if it is in its slot already.
     func send(
         _ bytes: UnsafeRawBufferPointer, number: UInt64, goesOn: Bool, isLast: Bool, progress: Double
     ) throws {
@@ -94,11 +93,24 @@ final class OutgoingState: Sendable {
             slot.copyMemory(from: bytes)
         }
         state.withLock { $0.progress = progress }
-        try send(
-            StateChunk(
-                number: number, size: bytes.count, bytes: block == nil ? Array(bytes) : [], goesOn: goesOn,
-                isLast: isLast, progress: progress
-            )
-        )
+        let chunk = StateChunk(
+            number: number, size: bytes.count, bytes: memory == nil ? Array(bytes) : [], goesOn: goesOn,
+            isLast: isLast, progress: progress)
+        if case .window(let window) = memory { try write(chunk, through: window) }
+        try send(chunk)
+    }
+
+    private func write(_ chunk: StateChunk, through window: VerbsWindow) throws {
+        let peer = try wait(for: \.peer)
+        if chunk.number == 0 {
+            // The receiver's next request brings new queue pairs, whatever the reason was.
+            do { try window.connect(to: peer) } catch { throw StateInterruption.windowFailed }
+        }
+        // A device may take the length 0 for its largest length.
+        guard window.write(slots.range(of: chunk.number, max(1, chunk.size)), to: peer) else {
+            throw StateInterruption.windowFailed
+        }
+        // The window ends with the transfer, so its writes must have arrived before.
+        if chunk.isLast { try wait(pausing: ChunkMemory.windowPause) { _ in window.isIdle ? () : nil } }
     }
 }

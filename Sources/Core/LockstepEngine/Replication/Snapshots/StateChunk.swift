@@ -1,11 +1,13 @@
+import LockstepFabric
+
 /// A part of a state on its way from one replica to another.
 @Wire
 package struct StateChunk: Codable, Sendable {
     /// The chunk's index in its state, from 0.
     let number: UInt64
-    /// The chunk's size in bytes, whether it travels in shared memory or in `bytes`.
+    /// The chunk's size in bytes, whether it travels in a slot of memory or in `bytes`.
     let size: Int
-    /// The bytes, if there is no shared memory.
+    /// The bytes, if chunks travel in messages.
     let bytes: [UInt8]
     /// True if the next chunk must be appended to this one before either can be read.
     let goesOn: Bool
@@ -14,8 +16,17 @@ package struct StateChunk: Codable, Sendable {
     /// The fraction of the state that has been sent.
     let progress: Double
 
-    /// The slots in which chunks travel, used in rotation: parts of shared memory, or messages.
-    package struct Slots: Codable, Sendable {
+    /// The way by which the chunks of one state travel.
+    package enum Way: Codable, Sendable {
+        case messages
+        /// In the ``Slots/large`` slots of the memory that comes with the announcement.
+        case sharedMemory
+        /// By RDMA, from the sender's ``Slots/large`` slots into those of the receiver.
+        case window(VerbsWindow.Endpoint)
+    }
+
+    /// The slots in which chunks travel, used in rotation: parts of a buffer, or messages.
+    package struct Slots: Sendable {
         let count: Int
         let size: Int
 
@@ -36,10 +47,22 @@ package struct StateChunk: Codable, Sendable {
             let start = Int(number % UInt64(count)) * self.size
             return start..<start + size
         }
+    }
+}
 
-        /// False if no correct node uses this count or size.
-        var isSound: Bool {
-            (1...64).contains(count) && (1...1 << 30).contains(size)
+/// One node's memory with the ``StateChunk/Slots/large`` slots of a transfer.
+enum ChunkMemory: Sendable {
+    /// Both nodes map the block.
+    case shared(SharedMemoryBlock)
+    case window(VerbsWindow)
+
+    /// The nanoseconds between two looks at a window, whose writes wake no thread. A chunk takes about as long at 100 Gb/s.
+    static let windowPause: Int64 = 100_000
+
+    var block: SharedMemoryBlock {
+        switch self {
+        case .shared(let block): block
+        case .window(let window): window.block
         }
     }
 }
@@ -48,6 +71,8 @@ package struct StateChunk: Codable, Sendable {
 enum StateInterruption: Error, CustomStringConvertible {
     /// The sender or the receiver of the state is no longer a member.
     case isGone
+    /// The RDMA connection of this transfer has failed.
+    case windowFailed
     /// The sender cannot encode the state, and will not be able to.
     case cannotBeGiven(String)
     /// The disk does not take the state.
@@ -62,6 +87,7 @@ enum StateInterruption: Error, CustomStringConvertible {
     var description: String {
         switch self {
         case .isGone: "The state's sender or receiver has left the view. The transfer begins again with another member."
+        case .windowFailed: "The RDMA connection for the state has failed. The receiver asks again."
         case .cannotBeGiven(let reason): reason
         case .cannotBeStored(let error): "\(error)"
         case .isNotWanted: "The receiver needs no more of the state."

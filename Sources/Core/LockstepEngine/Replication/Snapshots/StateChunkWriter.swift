@@ -183,6 +183,14 @@ extension CapturedState {
     /// The state's approximate size in memory.
     var weight: Int { fields.reduce(0) { $0 + ($1.pieces()?.weight ?? 0) } }
 
+    /// Returns true if the encoded state has more than `bytes` bytes. The ``weight`` alone would miss a few large elements.
+    func isLarger(than bytes: Int) -> Bool {
+        guard weight <= bytes else { return true }
+        var writer = WireWriter(limit: bytes)
+        // The transfer itself reports any error but that of the limit.
+        return fields.contains { (try? $0.write(&writer)) == nil } || writer.count > bytes
+    }
+
     /// Returns the fields in the order written, but with the level first: it says how to read the others.
     private func orderedFields() throws -> [Field] {
         guard Set(fields.map(\.name)).count == fields.count else { throw WireError.ambiguous(type: "\(Self.self)") }

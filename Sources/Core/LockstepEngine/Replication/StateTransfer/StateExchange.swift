@@ -10,13 +10,30 @@ package final class StateExchange: Sendable {
     private let mesh: any MeshPort
     /// The number and the size of the messages in which a state travels.
     private let messages: StateChunk.Slots
-    /// Returns true if a node can be handed memory; nil if there is no connection to the node.
-    private let sharesMemory: @Sendable (_ node: UInt64) -> Bool?
+    /// Returns the best route to a node; nil if there is no connection to the node.
+    private let route: @Sendable (_ node: UInt64) -> Route?
     private let state = Mutex(State())
     /// The pause after a refusal before the next member is asked, which may be about to get the state.
     private let pause = Duration.milliseconds(5)
     /// The interval between checks that other nodes are still taking chunks.
     private let lookPause = Duration.milliseconds(20)
+    /// The time for which states come in messages after this node could not create a window.
+    private let windowPause = Duration.seconds(60)
+
+    /// The means by which a large state can reach a node.
+    package enum Route: Sendable {
+        case messages
+        case sharedMemory
+        case rdma(VerbsMemory)
+
+        package init(_ memory: any PeerMemory) {
+            switch memory {
+            case is SharedPeerMemory: self = .sharedMemory
+            case let memory as VerbsMemory: self = .rdma(memory)
+            default: self = .messages
+            }
+        }
+    }
 
     private struct State {
         var searches = StateSearches()
@@ -28,6 +45,8 @@ package final class StateExchange: Sendable {
         var outgoing: [Receiver: OutgoingState] = [:]
         /// The number of chunk acknowledgements from other nodes.
         var taken: UInt64 = 0
+        /// The time from which this node accepts windows again.
+        var windowPauseEnd = Int64.min
         var hasEnded = false
     }
 
@@ -38,12 +57,12 @@ package final class StateExchange: Sendable {
 
     package init(
         pollers: Pollers, mesh: any MeshPort, messages: StateChunk.Slots = .messages,
-        sharesMemory: @escaping @Sendable (_ node: UInt64) -> Bool?
+        route: @escaping @Sendable (_ node: UInt64) -> Route?
     ) {
         self.pollers = pollers
         self.mesh = mesh
         self.messages = messages
-        self.sharesMemory = sharesMemory
+        self.route = route
     }
 
     // MARK: - Members that come and go
@@ -59,8 +78,9 @@ package final class StateExchange: Sendable {
 
     /// The connection to a node has ended: data in transit is lost.
     package func noteDisconnected(_ node: UInt64) {
-        end { $0 == node }
+        // In this order, because another thread may accept a state meanwhile.
         for request in state.withLock({ $0.searches.open(at: node) }) { refuse(request, because: nil) }
+        end { $0 == node }
     }
 
     private func end(where isGone: (_ node: UInt64) -> Bool) {
@@ -100,14 +120,15 @@ package final class StateExchange: Sendable {
     private func askNext(_ groupIndex: Int) {
         switch state.withLock({ $0.searches.next(groupIndex) }) {
         case .ask(let question):
-            guard sharesMemory(question.source) != nil else {
+            guard route(question.source) != nil else {
                 if let node = state.withLock({ $0.sources[question.source] }) { mesh.connect(to: node) }
                 return refuse(question.request, because: nil)
             }
             mesh.send(
                 .giveState(
                     group: question.group.name, request: question.request, view: question.view,
-                    log: pollers.log?[question.group]?.request(acceptingLess: question.isRepeated)),
+                    log: pollers.log?[question.group]?.request(acceptingLess: question.isRepeated),
+                    acceptsWindow: state.withLock(\.windowPauseEnd) <= now()),
                 to: question.source
             )
         case .isHopeless(let view, let reasons):
@@ -133,16 +154,17 @@ package final class StateExchange: Sendable {
     /// Takes a message of another node: a request for a state, or an answer to one.
     package func take(_ message: ClusterMessage, from node: UInt64, _ descriptor: Descriptor?) {
         switch message {
-        case .giveState(let group, let request, let view, let log):
-            give(GroupID(group), log, in: view, to: Receiver(node: node, request: request))
-        case .state(let request, let position, let updates, let executed, let slots):
-            guard let (groupIndex, view, incoming) = accept(request, slots, descriptor) else {
-                return mesh.send(.tookChunks(request: request, count: .max), to: node)
+        case .giveState(let group, let request, let view, let log, let acceptsWindow):
+            give(GroupID(group), log, in: view, to: Receiver(node: node, request: request), mayUseWindow: acceptsWindow)
+        case .state(let request, let position, let updates, let executed, let way):
+            receive(request, by: way, descriptor, from: node) { [pollers] groupIndex, view, incoming in
+                let snapshot = ReplicaSnapshot(updates: updates, executed: executed, state: .incoming(incoming))
+                pollers.poller(ofGroupAt: groupIndex).run {
+                    $0.putState(groupIndex, position: position, in: view, snapshot)
+                }
             }
-            let snapshot = ReplicaSnapshot(updates: updates, executed: executed, state: .incoming(incoming))
-            pollers.poller(ofGroupAt: groupIndex).run {
-                $0.putState(groupIndex, position: position, in: view, snapshot)
-            }
+        case .window(let request, let peer):
+            state.withLock { $0.outgoing[Receiver(node: node, request: request)] }?.note(peer)
         case .chunk(let request, let chunk):
             guard let incoming = state.withLock({ $0.incoming[request]?.state }) else {
                 return mesh.send(.tookChunks(request: request, count: .max), to: node)
@@ -161,29 +183,55 @@ package final class StateExchange: Sendable {
         }
     }
 
-    private func accept(
-        _ request: UInt64, _ slots: StateChunk.Slots?, _ descriptor: Descriptor?
-    ) -> (groupIndex: Int, view: UInt64, incoming: IncomingState)? {
-        var block: SharedMemoryBlock?
-        if let slots {
-            // Memory that cannot be mapped is refused below.
-            block = descriptor.flatMap {
-                slots.isSound ? try? SharedMemoryBlock(mapping: $0.number, size: slots.bytes) : nil
+    private typealias Reader = @Sendable (_ groupIndex: Int, _ view: UInt64, IncomingState) -> Void
+
+    /// Prepares the way of an announced state, and passes the state to `read`. If the way fails, the state is requested again.
+    private func receive(
+        _ request: UInt64, by way: StateChunk.Way, _ descriptor: Descriptor?, from node: UInt64, read: @escaping Reader
+    ) {
+        let size = StateChunk.Slots.large.bytes
+        switch way {
+        case .messages:
+            accept(request, in: nil, from: node, read)
+        case .sharedMemory:
+            // There may be memory for the state at the next request.
+            guard let descriptor, let block = try? SharedMemoryBlock(mapping: descriptor.number, size: size) else {
+                return decline(request, of: node)
             }
-            guard block != nil else {
-                // The state is requested again: there may be memory for it then.
-                refuse(request, because: nil)
-                return nil
+            accept(request, in: .shared(block), from: node, read)
+        case .window(let peer):
+            // Pinning takes milliseconds, during which the mesh must serve the other nodes.
+            BlockingThread.run(named: "lockstep-pin") { [self] in
+                guard case .rdma(let memory) = route(node) else { return decline(request, of: node) }
+                // Messages need nothing of the device, so its reason for a refusal does not matter.
+                guard let window = VerbsWindow(size: size, to: memory), (try? window.connect(to: peer)) != nil else {
+                    state.withLock { $0.windowPauseEnd = windowPause.deadline }
+                    return decline(request, of: node)
+                }
+                accept(request, in: .window(window), from: node, read)
             }
         }
-        return state.withLock { state in
+    }
+
+    private func decline(_ request: UInt64, of node: UInt64) {
+        mesh.send(.tookChunks(request: request, count: .max), to: node)
+        refuse(request, because: nil)
+    }
+
+    private func accept(_ request: UInt64, in memory: ChunkMemory?, from node: UInt64, _ read: Reader) {
+        let accepted = state.withLock { state -> (groupIndex: Int, view: UInt64, incoming: IncomingState)? in
             guard !state.hasEnded, let (groupIndex, view, source) = state.searches.accept(request) else { return nil }
-            let incoming = IncomingState(in: block, slots) { [weak self] progress in
+            let incoming = IncomingState(in: memory) { [weak self] progress in
                 self?.note(progress, of: request, from: source)
             }
             state.incoming[request] = (source, incoming)
             return (groupIndex, view, incoming)
         }
+        guard let (groupIndex, view, incoming) = accepted else {
+            return mesh.send(.tookChunks(request: request, count: .max), to: node)
+        }
+        if case .window(let window) = memory { mesh.send(.window(request: request, window.endpoint), to: node) }
+        read(groupIndex, view, incoming)
     }
 
     private func note(_ progress: IncomingState.Progress, of request: UInt64, from source: UInt64) {
@@ -234,7 +282,8 @@ package final class StateExchange: Sendable {
     }
 
     /// Gives a member the state of a group as it is now.
-    private func give(_ group: GroupID, _ log: LogRequest?, in view: UInt64, to receiver: Receiver) {
+    private func give(_ group: GroupID, _ log: LogRequest?, in view: UInt64, to receiver: Receiver, mayUseWindow: Bool)
+    {
         let refuse: @Sendable (String?) -> Void = { [self] in
             mesh.send(.noState(request: receiver.request, reason: $0?.cutToSentence), to: receiver.node)
         }
@@ -244,16 +293,20 @@ package final class StateExchange: Sendable {
                 // The state is encoded on another thread, so that the replica keeps running.
                 BlockingThread.run(named: "lockstep-state") { [self] in
                     defer { state.withLock { _ = $0.outgoing.removeValue(forKey: receiver) } }
-                    let open = { try self.open(snapshot, bytes: $0, at: position, to: receiver) }
+                    func open(isLarger: (_ bytes: Int) -> Bool) throws -> OutgoingState {
+                        let memory = try makeMemory(for: receiver.node, mayUseWindow: mayUseWindow, isLarger)
+                        return try announce(snapshot, at: position, through: memory, to: receiver)
+                    }
                     do {
                         switch (snapshot.state, log) {
-                        case (.captured(let captured), _): try captured.write(to: open(captured.weight))
-                        case (.logged(let send), let log?): try send(log, open)
+                        case (.captured(let captured), _): try captured.write(to: open(isLarger: captured.isLarger))
+                        case (.logged(let send), let log?): try send(log) { bytes in try open { bytes > $0 } }
                         default: refuse(nil)
                         }
-                    } catch let interruption as StateInterruption {
-                        // In the other cases the requesting node no longer wants the state.
-                        if case .isNotReady = interruption { refuse(nil) }
+                    } catch StateInterruption.isNotReady, StateInterruption.windowFailed {
+                        refuse(nil)
+                    } catch is StateInterruption {
+                        // The requesting node no longer wants the state.
                     } catch {
                         refuse("\(error)")
                     }
@@ -262,32 +315,48 @@ package final class StateExchange: Sendable {
         }
     }
 
-    /// Announces a state of about `bytes` bytes to a member, and returns the sender of its chunks.
-    private func open(_ snapshot: ReplicaSnapshot, bytes: Int, at position: UInt64, to receiver: Receiver) throws
-        -> OutgoingState
-    {
-        guard
-            let outgoing = try? OutgoingState(
-                bytes: bytes, handsOverMemory: sharesMemory(receiver.node) ?? false, messages: messages,
-                send: { [self] chunk in
-                    let message = ClusterMessage.chunk(request: receiver.request, chunk)
-                    mesh.sendPaced(ClusterMessage.kind, message.bytes, to: receiver.node)
-                }
-            )
-        else {
-            // There is no memory for it now.
-            throw StateInterruption.isNotReady
+    /// Returns the memory through which a state reaches a node; nil if the state travels in messages.
+    ///
+    /// - Parameter isLarger: Returns true if the state has more than a number of bytes.
+    private func makeMemory(for node: UInt64, mayUseWindow: Bool, _ isLarger: (Int) -> Bool) throws -> ChunkMemory? {
+        let size = StateChunk.Slots.large.bytes
+        switch route(node) {
+        case .sharedMemory where isLarger(messages.size):
+            // There may be memory for the state at the next request.
+            guard let block = try? SharedMemoryBlock(name: "lockstep-state", size: size) else {
+                throw StateInterruption.isNotReady
+            }
+            return .shared(block)
+        // A state that needs no acknowledgement in messages has arrived before a window is connected.
+        case .rdma(let memory) where mayUseWindow && isLarger(messages.bytes):
+            return VerbsWindow(size: size, to: memory).map(ChunkMemory.window)
+        default:
+            return nil
+        }
+    }
+
+    /// Announces a state to a member, and returns the sender of its chunks.
+    private func announce(
+        _ snapshot: ReplicaSnapshot, at position: UInt64, through memory: ChunkMemory?, to receiver: Receiver
+    ) throws -> OutgoingState {
+        let outgoing = OutgoingState(through: memory, messages: messages) { [self] chunk in
+            let message = ClusterMessage.chunk(request: receiver.request, chunk)
+            mesh.sendPaced(ClusterMessage.kind, message.bytes, to: receiver.node)
         }
         try state.withLock { state in
             guard !state.hasEnded else { throw StateInterruption.hasEnded }
             state.outgoing[receiver] = outgoing
         }
-        let descriptor = try outgoing.block?.descriptor.map { try Descriptor(copying: $0) }
+        let (way, descriptor): (StateChunk.Way, Descriptor?) =
+            switch memory {
+            case nil: (.messages, nil)
+            case .shared(let block): (.sharedMemory, try block.descriptor.map { try Descriptor(copying: $0) })
+            case .window(let window): (.window(window.endpoint), nil)
+            }
         mesh.send(
             .state(
                 request: receiver.request, position: position, updates: snapshot.updates, executed: snapshot.executed,
-                slots: outgoing.block == nil ? nil : outgoing.slots
-            ),
+                way: way),
             with: descriptor, to: receiver.node
         )
         return outgoing

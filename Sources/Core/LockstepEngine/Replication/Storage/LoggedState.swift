@@ -84,7 +84,7 @@ package struct LoggedState: Sendable {
     private static func merge(_ layers: [IncomingState]) throws -> IncomingState {
         guard layers.count > 1 else { return layers[0] }
         let receiver = Mutex<IncomingState?>(nil)
-        let outgoing = try OutgoingState(bytes: 0, messages: StateChunk.Slots(count: 16, size: chunkBytes)) { chunk in
+        let outgoing = OutgoingState(messages: StateChunk.Slots(count: 16, size: chunkBytes)) { chunk in
             receiver.withLock { $0 }?.put(chunk)
         }
         let merged = IncomingState { progress in
@@ -128,7 +128,7 @@ package struct LoggedState: Sendable {
     )
         throws
     {
-        let outgoing = try OutgoingState(bytes: 0, messages: StateChunk.Slots(count: .max, size: Self.chunkBytes)) {
+        let outgoing = OutgoingState(messages: StateChunk.Slots(count: .max, size: Self.chunkBytes)) {
             chunk in
             do { try body(chunk) } catch { throw StateInterruption.cannotBeStored(error) }
         }
