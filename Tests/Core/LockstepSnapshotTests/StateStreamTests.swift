@@ -29,7 +29,7 @@ private final class Wire: Sendable {
         incoming = IncomingState(in: mapped.map(ChunkMemory.shared)) { [outgoing] progress in
             switch progress {
             case .taken(let count): outgoing.note(taken: count)
-            case .isOver: outgoing.end(because: .isNotWanted)
+            case .isOver, .windowFailed: outgoing.end(because: .isNotWanted)
             }
         }
         box.incoming.withLock { $0 = incoming }

@@ -2,7 +2,7 @@
 package enum ControlLimit {
     /// The version of the messages and of the memory that members share. Any change to either raises it: names of cases
     /// and fields are part of a message.
-    package static let wireVersion: UInt16 = 38
+    package static let wireVersion: UInt16 = 39
     /// The largest payload of a mesh message.
     package static let payloadBytesMax = 65_536
     package static let messageBytesMax = payloadBytesMax + 256

@@ -63,11 +63,18 @@ package final class VerbsWindow: Sendable {
         }
     }
 
-    /// True if all writes of this end have arrived or failed.
-    package var isIdle: Bool {
+    /// The progress of one end's writes.
+    package enum WriteStatus: Sendable {
+        case inFlight
+        case arrived
+        case failed
+    }
+
+    /// The progress of all writes of this end so far.
+    package var writeStatus: WriteStatus {
         queue.withLock { queue in
             queue.takeCompletions()
-            return queue.isIdle
+            return queue.isBroken ? .failed : queue.isIdle ? .arrived : .inFlight
         }
     }
 

@@ -287,30 +287,28 @@ struct VerbsClusterTests {
 
     @Test(
         "A state travels in messages if its sender or its receiver cannot lock a buffer",
-        .enabled(if: !RDMAHosts.areEmulated), arguments: [[1, 2], [3]])
-    func statesWithoutLockedMemory(hosts: [Int]) async throws {
+        .enabled(if: !RDMAHosts.areEmulated), arguments: [true, false])
+    func statesWithoutLockedMemory(isAtSender: Bool) async throws {
         let rig = try Rig()
         let transfer = try await Transfer(in: rig)
-        for host in hosts { rig.hosts.changeFaults(of: host) { $0.registration_bytes_max = 1 << 20 } }
+        rig.hosts.changeFaults(of: isAtSender ? transfer.sourceHost : transfer.newcomerHost) {
+            $0.registration_bytes_max = 1 << 20
+        }
         try await transfer.run()
         await leave(transfer.nodes)
     }
 
     @Test(
-        "A transfer whose connection fails begins again, and the other connections stay",
+        "A transfer whose connection fails begins again in messages, and the other connections stay",
         .enabled(if: !RDMAHosts.areEmulated), arguments: [false, true])
     func failedWindow(isDurable: Bool) async throws {
         let rig = try Rig()
         let transfer = try await Transfer(in: rig, isDurable: isDurable)
-        let source = transfer.nodes[0].membership.me.incarnation
+        let source = transfer.source.membership.me.incarnation
         let memory = transfer.newcomer.membership.inbox.memory(of: source)
-        rig.hosts.changeFaults(of: 3) { $0.write_bytes_max = 1 << 19 }
-        async let end: Void = transfer.run()
-        while try #require(transfer.newcomer.membership.rdmaCounts).registrations < 2 {
-            try await Task.sleep(for: .milliseconds(10))
-        }
-        rig.hosts.changeFaults(of: 3) { $0.write_bytes_max = 0 }
-        try await end
+        rig.hosts.changeFaults(of: transfer.newcomerHost) { $0.write_bytes_max = 1 << 19 }
+        try await transfer.run()
+        #expect(transfer.newcomer.membership.rdmaCounts?.registrations == 1)
         #expect(transfer.newcomer.membership.inbox.memory(of: source) === memory)
         await leave(transfer.nodes)
     }
@@ -355,7 +353,7 @@ struct VerbsClusterTests {
     }
 }
 
-/// A cluster whose first three nodes have a large state, which a newcomer on the third host is about to get.
+/// A cluster whose first three nodes have a large state, which a newcomer is about to get.
 private struct Transfer {
     static let bytes = 24 << 20
 
@@ -364,6 +362,11 @@ private struct Transfer {
     private let options: GroupOptions
     private var digests: [UInt64] = []
 
+    /// The host of the member that the newcomer asks first.
+    let sourceHost: Int
+    let newcomerHost: Int
+
+    var source: Node { nodes[sourceHost - 1] }
     var newcomer: Node { nodes[3] }
 
     init(in rig: Rig, isDurable: Bool = false) async throws {
@@ -375,13 +378,14 @@ private struct Transfer {
         for seed in 0..<128 {
             digests.append(try await blobs.read("", Blob(Blob.pattern(Self.bytes / 128, seed)), keeping: true))
         }
-        var configuration = rig.configuration("late", on: 3)
+        sourceHost = try #require(founders.firstIndex { $0.membership.view.rank == 0 }) + 1
+        newcomerHost = sourceHost % 3 + 1
+        var configuration = rig.configuration("late", on: newcomerHost)
         configuration.dataDirectory = "\(folder.path)/late"
         nodes = founders + [try await rig.join(configuration)]
     }
 
-    /// The counts of the member that the newcomer asks first.
-    var sourceCounts: NodeStatus.RDMA { get throws { try #require(nodes[0].membership.rdmaCounts) } }
+    var sourceCounts: NodeStatus.RDMA { get throws { try #require(source.membership.rdmaCounts) } }
 
     /// Hosts the group on the newcomer, and checks its state.
     func run() async throws {

@@ -6,10 +6,9 @@ import Synchronization
 ///
 /// One thread reads the chunks, and waits here; other threads report arriving chunks.
 final class IncomingState: Sendable {
-    private let memory: ChunkMemory?
     private let slots = StateChunk.Slots.large
     private let tell: @Sendable (Progress) -> Void
-    private let state = Mutex(State())
+    private let state: Mutex<State>
     private let sleeper = Sleeper()
 
     /// The progress reported to the node that sends the state.
@@ -18,9 +17,13 @@ final class IncomingState: Sendable {
         case taken(UInt64)
         /// Reading has ended; `isWhole` is true if the last chunk had arrived.
         case isOver(isWhole: Bool)
+        /// The state's window has failed, or the sender has given it up.
+        case windowFailed
     }
 
     private struct State {
+        /// Nil if the chunks arrive in messages, and after the reading has ended.
+        var memory: ChunkMemory?
         /// The chunks that have arrived and have not been read.
         var chunks: Deque<StateChunk> = []
         var arrived: UInt64 = 0
@@ -64,7 +67,7 @@ final class IncomingState: Sendable {
 
     /// Creates a state whose chunks arrive in the slots of `memory`, or in messages if that is nil.
     init(in memory: ChunkMemory? = nil, tell: @escaping @Sendable (Progress) -> Void) {
-        self.memory = memory
+        state = Mutex(State(memory: memory))
         self.tell = tell
     }
 
@@ -73,7 +76,7 @@ final class IncomingState: Sendable {
     /// Queues the next chunk.
     func put(_ chunk: StateChunk) {
         change { state in
-            guard state.interruption == nil else { return }
+            guard state.interruption == nil, !state.isOver else { return }
             guard isSound(chunk, in: state) else {
                 state.interruption = WireError.malformed(offset: 0, reason: "a chunk is out of place")
                 return
@@ -88,12 +91,16 @@ final class IncomingState: Sendable {
 
     private func isSound(_ chunk: StateChunk, in state: borrowing State) -> Bool {
         guard chunk.number == state.arrived, !state.hasLast, !(chunk.isLast && chunk.goesOn) else { return false }
-        guard memory != nil else { return chunk.size == chunk.bytes.count }
+        guard state.memory != nil else { return chunk.size == chunk.bytes.count }
         return chunk.bytes.isEmpty && (0...slots.size).contains(chunk.size) && state.chunks.count < slots.count
     }
 
     /// Ends the transfer: no more chunks will arrive.
     func end(because interruption: StateInterruption) {
+        switch (interruption, state.withLock(\.memory)) {
+        case (.windowFailed, .window), (.cannotBeGiven, .window): tell(.windowFailed)
+        default: break
+        }
         change { $0.interruption = $0.interruption ?? interruption }
     }
 
@@ -114,8 +121,9 @@ final class IncomingState: Sendable {
     func next(after former: consuming Part?) throws -> Part {
         release(former)
         let chunk = try waitForChunk()
+        let memory = state.withLock(\.memory)
         if case .window(let window) = memory { try waitForBytes(of: chunk, in: window) }
-        return part(chunk)
+        return part(chunk, in: memory)
     }
 
     /// Joins the rest of a part that goes on with the next chunks, until their last value is complete or they have `bytesMax` bytes.
@@ -134,7 +142,7 @@ final class IncomingState: Sendable {
         if let part, !part.isLast { tell(.taken(part.taken)) }
     }
 
-    private func part(_ chunk: StateChunk) -> Part {
+    private func part(_ chunk: StateChunk, in memory: ChunkMemory?) -> Part {
         let place: Part.Place =
             if let memory {
                 .slot(memory.block, slots.range(of: chunk.number, chunk.size))
@@ -160,17 +168,18 @@ final class IncomingState: Sendable {
         while window.arrived <= chunk.number {
             let wakes = sleeper.wakes
             if let interruption = state.withLock(\.interruption) { throw interruption }
-            guard now() < deadline else { throw StateInterruption.windowFailed }
-            sleeper.sleep(since: wakes, until: now() + ChunkMemory.windowPause)
+            if now() >= deadline { end(because: .windowFailed) }
+            sleeper.sleep(since: wakes, until: now() + ChunkMemory.lookPause)
         }
     }
 
     /// Ends the reading, and tells the sender.
     func finish() {
-        let (isNew, isWhole) = state.withLock { state in
+        // The memory is unlocked now, although a durable replica keeps this object while it loads its log.
+        let (isNew, isWhole, _) = state.withLock { state in
             defer { state.isOver = true }
             state.chunks = []
-            return (!state.isOver, state.hasLast)
+            return (!state.isOver, state.hasLast, state.memory.take())
         }
         if isNew { tell(.isOver(isWhole: isWhole)) }
     }

@@ -34,6 +34,8 @@ final class OutgoingState: Sendable {
         self.send = send
     }
 
+    private var window: VerbsWindow? { if case .window(let window) = memory { window } else { nil } }
+
     /// The fraction of the state that was sent, from 0 to 1.
     var progress: Double { state.withLock(\.progress) }
 
@@ -69,15 +71,22 @@ final class OutgoingState: Sendable {
         try wait { number < $0.taken + UInt64(slots.count) ? () : nil }
     }
 
-    /// Waits until `result` returns a value. With a pause in nanoseconds, it also asks again without a wake-up.
-    private func wait<Value: Sendable>(pausing pause: Int64? = nil, for result: (State) -> Value?) throws -> Value {
+    /// Waits until `result` returns a value, or until the transfer has failed.
+    private func wait<Value: Sendable>(for result: (State) throws -> Value?) throws -> Value {
         while true {
             let wakes = sleeper.wakes
             let state = state.withLock(\.self)
             if let interruption = state.interruption { throw interruption }
-            if let value = result(state) { return value }
-            sleeper.sleep(since: wakes, until: pause.map { now() + $0 })
+            let writes = window?.writeStatus
+            if writes == .failed { throw StateInterruption.windowFailed }
+            if let value = try result(state) { return value }
+            sleeper.sleep(since: wakes, until: writes.map { now() + Self.pause(while: $0) })
         }
+    }
+
+    /// Returns the nanoseconds until the next look at a window and at the deadline for its answer.
+    private static func pause(while writes: VerbsWindow.WriteStatus) -> Int64 {
+        writes == .inFlight ? ChunkMemory.lookPause : ControlLimit.retryNanosecondsMax
     }
 
     /// The memory for a chunk that does not travel in a message.
@@ -96,14 +105,18 @@ final class OutgoingState: Sendable {
         let chunk = StateChunk(
             number: number, size: bytes.count, bytes: memory == nil ? Array(bytes) : [], goesOn: goesOn,
             isLast: isLast, progress: progress)
-        if case .window(let window) = memory { try write(chunk, through: window) }
+        if let window { try write(chunk, through: window) }
         try send(chunk)
     }
 
     private func write(_ chunk: StateChunk, through window: VerbsWindow) throws {
-        let peer = try wait(for: \.peer)
+        let deadline = now() + ControlLimit.silenceNanoseconds
+        let peer = try wait { state in
+            guard state.peer != nil || now() < deadline else { throw StateInterruption.windowFailed }
+            return state.peer
+        }
         if chunk.number == 0 {
-            // The receiver's next request brings new queue pairs, whatever the reason was.
+            // The receiver then asks for messages, whatever the reason was.
             do { try window.connect(to: peer) } catch { throw StateInterruption.windowFailed }
         }
         // A device may take the length 0 for its largest length.
@@ -111,6 +124,6 @@ final class OutgoingState: Sendable {
             throw StateInterruption.windowFailed
         }
         // The window ends with the transfer, so its writes must have arrived before.
-        if chunk.isLast { try wait(pausing: ChunkMemory.windowPause) { _ in window.isIdle ? () : nil } }
+        if chunk.isLast { try wait { _ in window.writeStatus == .arrived ? () : nil } }
     }
 }

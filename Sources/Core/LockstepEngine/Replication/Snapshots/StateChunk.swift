@@ -57,7 +57,7 @@ enum ChunkMemory: Sendable {
     case window(VerbsWindow)
 
     /// The nanoseconds between two looks at a window, whose writes wake no thread. A chunk takes about as long at 100 Gb/s.
-    static let windowPause: Int64 = 100_000
+    static let lookPause: Int64 = 100_000
 
     var block: SharedMemoryBlock {
         switch self {

@@ -183,12 +183,14 @@ extension CapturedState {
     /// The state's approximate size in memory.
     var weight: Int { fields.reduce(0) { $0 + ($1.pieces()?.weight ?? 0) } }
 
-    /// Returns true if the encoded state has more than `bytes` bytes. The ``weight`` alone would miss a few large elements.
+    /// Returns true if the encoded state does not fit into one chunk of a size. The ``weight`` alone would miss a few large elements.
     func isLarger(than bytes: Int) -> Bool {
         guard weight <= bytes else { return true }
-        var writer = WireWriter(limit: bytes)
-        // The transfer itself reports any error but that of the limit.
-        return fields.contains { (try? $0.write(&writer)) == nil } || writer.count > bytes
+        let trial = OutgoingState(messages: StateChunk.Slots(count: 1, size: bytes)) { chunk in
+            if !chunk.isLast { throw StateInterruption.isNotWanted }
+        }
+        // The transfer itself reports any other error.
+        return (try? write(to: trial, for: .counting)) == nil
     }
 
     /// Returns the fields in the order written, but with the level first: it says how to read the others.

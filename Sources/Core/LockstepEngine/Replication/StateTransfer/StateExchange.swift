@@ -17,7 +17,7 @@ package final class StateExchange: Sendable {
     private let pause = Duration.milliseconds(5)
     /// The interval between checks that other nodes are still taking chunks.
     private let lookPause = Duration.milliseconds(20)
-    /// The time for which states come in messages after this node could not create a window.
+    /// The time for which states come in messages after a window of this node has failed.
     private let windowPause = Duration.seconds(60)
 
     /// The means by which a large state can reach a node.
@@ -205,13 +205,15 @@ package final class StateExchange: Sendable {
                 guard case .rdma(let memory) = route(node) else { return decline(request, of: node) }
                 // Messages need nothing of the device, so its reason for a refusal does not matter.
                 guard let window = VerbsWindow(size: size, to: memory), (try? window.connect(to: peer)) != nil else {
-                    state.withLock { $0.windowPauseEnd = windowPause.deadline }
+                    pauseWindows()
                     return decline(request, of: node)
                 }
                 accept(request, in: .window(window), from: node, read)
             }
         }
     }
+
+    private func pauseWindows() { state.withLock { $0.windowPauseEnd = windowPause.deadline } }
 
     private func decline(_ request: UInt64, of node: UInt64) {
         mesh.send(.tookChunks(request: request, count: .max), to: node)
@@ -238,6 +240,8 @@ package final class StateExchange: Sendable {
         switch progress {
         case .taken(let count):
             mesh.send(.tookChunks(request: request, count: count), to: source)
+        case .windowFailed:
+            pauseWindows()
         case .isOver(let isWhole):
             state.withLock { _ = $0.incoming.removeValue(forKey: request) }
             if !isWhole { mesh.send(.tookChunks(request: request, count: .max), to: source) }
