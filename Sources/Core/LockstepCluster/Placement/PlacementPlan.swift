@@ -1,18 +1,19 @@
 /// A placement as the members compare it: everything but a user's own function.
 package enum PlacementPlan: Codable, Sendable, Hashable {
     case everyone(atLeast: Int)
-    case spread(replicas: Int, atLeast: Int)
+    /// Only members that have all of the labels get replicas.
+    case spread(replicas: Int, atLeast: Int, labels: NodeLabels)
     case custom(String)
 
     /// The number of replicas that the plan asks for, if it has one.
-    package var replicaCount: Int? { if case .spread(let count, _) = self { count } else { nil } }
+    package var replicaCount: Int? { if case .spread(let count, _, _) = self { count } else { nil } }
 
     package var isEveryone: Bool { if case .everyone = self { true } else { false } }
 
     /// The number of replicas below which the group is suspended.
     package var least: Int {
         switch self {
-        case .everyone(let least), .spread(_, let least): least
+        case .everyone(let least), .spread(_, let least, _): least
         case .custom: 1
         }
     }
@@ -20,16 +21,24 @@ package enum PlacementPlan: Codable, Sendable, Hashable {
     /// True if the members have to exchange the results of their placement functions.
     package var isCustom: Bool { if case .custom = self { true } else { false } }
 
+    /// Returns true if a member has the labels that the plan asks for.
+    package func admits(_ member: ClusterView.Member) -> Bool {
+        guard case .spread(_, _, let labels) = self else { return true }
+        return labels.values.allSatisfy { member.labels[$0.key] == $0.value }
+    }
+
     /// The reason why the plan is invalid; nil if it is valid.
     var problem: String? {
         switch self {
         case .everyone(let least):
             least > 0 ? nil : "A placement needs at least 1 replica, not \(least)."
-        case .spread(let replicas, let least):
+        case .spread(let replicas, let least, let labels):
             if !(1...64).contains(replicas) {
                 "A group has 1 to 64 replicas, not \(replicas)."
             } else if !(1...replicas).contains(least) {
                 "`atLeast` is \(least); it must be 1 to \(replicas), the number of replicas."
+            } else if !labels.isValid {
+                "No node can have the labels \(labels). A node has at most \(NodeLabels.countMax) labels of \(NodeLabels.bytesMax) bytes."
             } else {
                 nil
             }
@@ -44,9 +53,10 @@ package enum PlacementPlan: Codable, Sendable, Hashable {
         .Member]
     {
         guard let count = replicaCount else { return request.members }
-        var chosen = request.current.filter(request.members.contains)
+        let members = request.members.filter(admits)
+        var chosen = request.current.filter(members.contains)
         while chosen.count < count {
-            let costs = request.members.filter { !chosen.contains($0) }.map { member in
+            let costs = members.filter { !chosen.contains($0) }.map { member in
                 let sharing = chosen.reduce(0) { $0 + $1.sharing(with: member) }
                 return (member, cost: (sharing, member.role.mayVote ? 0 : 1, loads[member.incarnation], member.rank))
             }
@@ -61,7 +71,8 @@ extension PlacementPlan: CustomStringConvertible {
     package var description: String {
         switch self {
         case .everyone(let least): "everyone" + (least > 1 ? ", at least \(least)" : "")
-        case .spread(let replicas, let least): "\(replicas) replicas, at least \(least)"
+        case .spread(let replicas, let least, let labels):
+            "\(replicas) replicas\(labels.values.isEmpty ? "" : " where \(labels)"), at least \(least)"
         case .custom(let name): "\"\(name)\""
         }
     }

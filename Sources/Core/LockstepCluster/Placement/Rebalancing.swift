@@ -15,9 +15,12 @@ package struct Rebalancing {
         package let replicas: [Int]
         /// The members that could take a replica.
         package let spares: [Int]
+        /// The replicas whose members lack the labels of the placement.
+        let misplaced: [Int]
         let family: Substring
 
-        package init(name: String, count: Int, replicas: [Int], spares: [Int]) {
+        package init(name: String, count: Int, replicas: [Int], spares: [Int], misplaced: [Int] = []) {
+            self.misplaced = misplaced
             self.name = name
             self.count = count
             self.replicas = replicas
@@ -95,7 +98,8 @@ package struct Rebalancing {
     private mutating func repair(_ group: Group) -> Bool {
         if group.replicas.count > group.count {
             let worth = { [self] (member: Int) in (cost(of: member, in: group, without: member), loads[member]) }
-            if let from = group.replicas.max(by: { worth($0) < worth($1) }) { add(group, from: from, to: nil) }
+            let unwanted = group.misplaced.isEmpty ? group.replicas : group.misplaced
+            if let from = unwanted.max(by: { worth($0) < worth($1) }) { add(group, from: from, to: nil) }
             return true
         }
         var best: (worth: (gain: Int, gap: Int), from: Int, to: Int)?

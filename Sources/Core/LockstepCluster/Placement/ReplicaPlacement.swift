@@ -34,9 +34,18 @@ public struct ReplicaPlacement: Sendable, CustomStringConvertible {
     /// The replicas of all such groups are spread evenly over the members, and move when members join. The replicas of a raw group
     /// and of a ``ViewAware`` actor go to the oldest members, and stay there.
     ///
-    /// - Parameter least: With fewer replicas the group is suspended; by default more than half of `count`.
-    public static func replicas(_ count: Int, atLeast least: Int? = nil) -> ReplicaPlacement {
-        ReplicaPlacement(.spread(replicas: count, atLeast: least ?? count / 2 + 1))
+    /// ```swift
+    /// let stock = try await node.host("stock", placement: .replicas(3, where: ["tier": "back"])) { Stock(actorSystem: $0) }
+    /// ```
+    ///
+    /// - Parameters:
+    ///   - count: The number of replicas, from 1 to 64.
+    ///   - labels: The labels that a node must have to get a replica. The other nodes still host the group, and call it.
+    ///   - least: With fewer replicas the group is suspended; by default more than half of `count`.
+    public static func replicas(_ count: Int, where labels: NodeLabels = [:], atLeast least: Int? = nil)
+        -> ReplicaPlacement
+    {
+        ReplicaPlacement(.spread(replicas: count, atLeast: least ?? count / 2 + 1, labels: labels))
     }
 
     /// A placement of your own.
@@ -45,9 +54,7 @@ public struct ReplicaPlacement: Sendable, CustomStringConvertible {
     /// they differ or the function throws, the group is suspended, and its status lists the members' results.
     ///
     /// ```swift
-    /// let onSolidState = ReplicaPlacement.custom("on solid state") { request in
-    ///     Array(request.members.filter { $0.labels["disk"] == "ssd" }.prefix(3))
-    /// }
+    /// let youngest = ReplicaPlacement.custom("the youngest") { request in Array(request.members.suffix(3)) }
     /// ```
     ///
     /// - Parameters:

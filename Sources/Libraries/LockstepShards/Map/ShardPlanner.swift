@@ -76,7 +76,7 @@ extension ShardPlan.Hosts {
         // A placement without a number of replicas gets one shard for each poller.
         let replicas = placement.plan.replicaCount ?? .max
         // Readers get replicas only while the other members are too few.
-        let voters = members.filter(\.role.mayVote)
+        let voters = members.filter { $0.role.mayVote && placement.plan.admits($0) }
         let pollers = voters.map(\.traits.pollers).min() ?? 1
         self.init(count: voters.count, replicas: replicas, pollers: pollers, shardsMax: shardsMax)
     }

@@ -45,6 +45,76 @@ struct PlacementTests {
         await leave(nodes)
     }
 
+    private func join(_ name: String, in cluster: ClusterFixture, tier: String) async throws -> Node {
+        var configuration = cluster.configuration(name)
+        configuration.labels = ["tier": tier]
+        return try await Node.join(configuration)
+    }
+
+    @Test("Only members with the labels get replicas, also while the group lacks replicas")
+    func labels() async throws {
+        let cluster = ClusterFixture(size: 3)
+        let placement = ReplicaPlacement.replicas(2, where: ["tier": "back"], atLeast: 1)
+        async let a = join("a", in: cluster, tier: "front")
+        async let b = join("b", in: cluster, tier: "back")
+        async let c = join("c", in: cluster, tier: "front")
+        var nodes = try await [a, b, c]
+        let ledger = try await host(placement, on: nodes)[0]
+        #expect(try await ledger.deposit(5, to: "x") == 5)
+        #expect(try await ledger.group.status().placement.replicas == ["b"])
+        nodes.append(try await join("d", in: cluster, tier: "back"))
+        _ = try await host(placement, on: [nodes[3]])[0].balance(of: "x")
+        try await ledger.group.wait(forMembers: 2)
+        await nodes.remove(at: 1).leave()
+        #expect(try await ledger.deposit(1, to: "x") == 6)
+        #expect(try await ledger.group.status().placement.replicas == ["d"])
+        await leave(nodes)
+    }
+
+    @Test("A group waits for the first member with its labels, and says so")
+    func noMemberWithLabels() async throws {
+        let cluster = ClusterFixture(size: 1)
+        let placement = ReplicaPlacement.replicas(1, where: ["tier": "back"])
+        let front = try await join("a", in: cluster, tier: "front")
+        let ledger = try await host(placement, on: [front])[0]
+        let failure = await #expect(throws: LockstepError.self) {
+            try await ledger.within(.milliseconds(200)).deposit(1, to: "x")
+        }
+        #expect(failure?.code == .groupSuspended && failure?.message.contains("tier=back") == true)
+        let back = try await join("b", in: cluster, tier: "back")
+        _ = try await host(placement, on: [back])
+        #expect(try await ledger.deposit(1, to: "x") == 1)
+        await leave([front, back])
+    }
+
+    @Test("A durable group that restarts with other labels moves to the labelled members with its state")
+    func relabelling() async throws {
+        try await DurableCluster.with { cluster in
+            func start(back: String) async throws -> Diary.Handle {
+                let nodes = try await cluster.start("abcd") {
+                    $0.labels["tier"] = back.contains($0.name) ? "back" : "front"
+                }
+                var diaries: [Diary.Handle] = []
+                for node in nodes {
+                    diaries.append(
+                        try await node.host(
+                            "diary", placement: .replicas(2, where: ["tier": "back"]), options: DurableCluster.options
+                        ) { Diary(actorSystem: $0) })
+                }
+                return diaries[0]
+            }
+            for (round, back) in ["ab", "cd", "cd", "ad"].enumerated() {
+                let diary = try await start(back: back)
+                #expect(try await diary.add(round) == round + 1)
+                while try await diary.group.status().placement.replicas.sorted().joined() != back {
+                    try await Task.sleep(for: .milliseconds(10))
+                }
+                #expect(try await diary.all() == Array(0...round))
+                await cluster.crash()
+            }
+        }
+    }
+
     @Test("The only replica hands over its state before it leaves")
     func theOnlyReplicaHandsOverBeforeItLeaves() async throws {
         let nodes = try await ClusterFixture(size: 3).found()

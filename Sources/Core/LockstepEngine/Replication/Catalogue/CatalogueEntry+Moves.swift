@@ -66,19 +66,22 @@ extension CatalogueEntry {
     /// Returns the group as a plan of moves needs it; nil if none of its replicas may move now.
     func candidate(named name: String, in view: ClusterView) -> Rebalancing.Group? {
         let isEstablished = durable == nil || durable?.stage == .established
-        guard isMovable, move == nil, let count = plan.replicaCount, isSettled(in: view), suspension == nil,
-            isEstablished, case let replicas = view.members.filter(isReplica),
+        guard isMovable || !misplaced.isEmpty, move == nil, let count = plan.replicaCount, isSettled(in: view),
+            suspension == nil, isEstablished, case let replicas = view.members.filter(isReplica),
             replicas.count >= count, replicas.allSatisfy({ isStaying($0.incarnation) })
         else { return nil }
         let spares = view.members.filter { $0.role.mayVote && !isReplica($0) && mayTakeReplica($0.incarnation) }
-        return Rebalancing.Group(name: name, count: count, replicas: replicas.map(\.rank), spares: spares.map(\.rank))
+        return Rebalancing.Group(
+            name: name, count: count, replicas: replicas.map(\.rank), spares: isMovable ? spares.map(\.rank) : [],
+            misplaced: replicas.filter { !plan.admits($0) }.map(\.rank))
     }
 
     private func isStaying(_ node: UInt64) -> Bool { hosts[node]?.status == .whole && !isLeaving(node) }
 
     private func mayTakeReplica(_ node: UInt64) -> Bool {
         guard let host = hosts[node] else { return false }
-        return !host.isLeaving && !host.hasRefused && audit.stopped[node] == nil && canReadState(host)
+        return host.isAdmitted && !host.isLeaving && !host.hasRefused && audit.stopped[node] == nil
+            && canReadState(host)
     }
 
     /// Returns true if a member has the state, and a durable group counts on its disk.

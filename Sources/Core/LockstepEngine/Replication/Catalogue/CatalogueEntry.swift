@@ -60,6 +60,8 @@ struct CatalogueEntry: Codable, Sendable {
         let runsInline: Bool
         let build: UInt64
         let repairs: Bool
+        /// True if the member has the labels that the plan asks for.
+        let isAdmitted: Bool
         var status = ReplicaStage.spare
         /// True if the member is about to leave the cluster, so that other members take over its replicas.
         var isLeaving = false
@@ -114,7 +116,7 @@ struct CatalogueEntry: Codable, Sendable {
         hosts[node] = Host(
             place: place, schema: registration.schema, usesCanary: registration.usesCanary,
             runsInline: registration.runsInline, build: registration.build, repairs: registration.repairs,
-            status: known?.status ?? .spare,
+            isAdmitted: plan.admits(member), status: known?.status ?? .spare,
             isLeaving: isLeaving
         )
         if mixesBuilds || registration.directory?.wasUpgraded == true { audit.wasUpgraded = true }
@@ -314,7 +316,7 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     private func mayRecover(in view: ClusterView) -> Bool {
-        guard stage == .waiting, let durable, hosts.values.contains(where: { !$0.isLeaving }) else { return false }
+        guard stage == .waiting, let durable, hasAdmittedHost else { return false }
         return missing(in: view).allSatisfy(durable.isExcused) && hosts.keys.allSatisfy(durable.hasOffered)
             && durable.awaitedLogs.isEmpty && durable.loadProblem == nil
     }
@@ -333,7 +335,7 @@ struct CatalogueEntry: Codable, Sendable {
 
     private func holderSet(of members: [ClusterView.Member], in view: ClusterView) -> HolderSet? {
         guard members.count >= plan.least else { return nil }
-        let passedOver = Array(hosts.filter(\.value.isPassedOver).keys)
+        let passedOver = Array(hosts.filter { $0.value.isPassedOver || !$0.value.isAdmitted }.keys)
         return durable?.holderSet(of: members, among: ableReplicas(in: view), without: passedOver, for: plan, in: view)
     }
 
@@ -366,6 +368,7 @@ struct CatalogueEntry: Codable, Sendable {
             inheritance.loss = loss
             stage = .waiting
             guard !plan.isCustom else { return poll.ask() }
+            guard hosts.values.contains(where: \.isAdmitted) else { return }
             activate(assigned(in: view, loads), in: view)
             suspend(unlessEnoughIn: view)
         }
@@ -414,7 +417,8 @@ struct CatalogueEntry: Codable, Sendable {
 
     private mutating func placeReplicas(in view: ClusterView, _ loads: ReplicaLoads) {
         let planned = plan.isCustom ? poll.takePlanned() ?? replicas : assigned(in: view, loads)
-        let next = advanceMove(from: planned.union(parting)).subtracting(audit.stopped.keys)
+        let next = advanceMove(from: planned.union(parting).union(misplaced)).subtracting(
+            audit.stopped.keys)
         let replicas = canBegin(with: next) ? next : self.replicas
         for (node, host) in hosts {
             if !replicas.contains(node) {
@@ -454,6 +458,18 @@ struct CatalogueEntry: Codable, Sendable {
         return ReplicaPlacement.Context(
             group: group, members: members, current: stage == .active ? members.filter(isReplica) : [])
     }
+
+    /// True if a member that stays may have a replica.
+    private var hasAdmittedHost: Bool { hosts.values.contains { $0.isAdmitted && !$0.isLeaving } }
+
+    /// The reason why a group does not begin, if that is the lack of a member with its labels.
+    var suspensionByLabels: String? {
+        guard stage == .waiting, !hosts.isEmpty, !hosts.values.contains(where: \.isAdmitted) else { return nil }
+        return "its placement is \(plan), and no member with those labels hosts it"
+    }
+
+    /// The replicas on members that the plan does not admit. They have brought a state from a time with other labels, and stay until a move drops them.
+    var misplaced: Set<UInt64> { replicas.filter { hosts[$0]?.isAdmitted == false } }
 
     /// Replicas that are about to leave, and stay until then.
     private var parting: Set<UInt64> { replicas.filter(isLeaving) }
@@ -545,10 +561,11 @@ struct CatalogueEntry: Codable, Sendable {
     /// The spares of an active group that may get a replica in the next view, because the group has fewer than its plan asks for.
     var newReplicas: Set<UInt64> {
         if plan.isCustom { return poll.planned?.subtracting(replicas) ?? [] }
-        let staying = hosts.values.count { $0.status != .spare && !$0.isLeaving }
+        let staying = hosts.values.count { $0.status != .spare && !$0.isLeaving && $0.isAdmitted }
         if let count = plan.replicaCount, staying >= count { return [] }
         let spares = hosts.filter { node, host in
-            host.status == .spare && !host.isLeaving && audit.stopped[node] == nil && canReadState(host)
+            host.status == .spare && host.isAdmitted && !host.isLeaving && audit.stopped[node] == nil
+                && canReadState(host)
         }
         return Set(spares.keys)
     }

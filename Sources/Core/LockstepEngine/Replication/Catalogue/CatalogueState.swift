@@ -458,7 +458,7 @@ package struct CatalogueState: Codable, Sendable {
     package func suspension(of group: GroupID) -> String? {
         guard let entry = groups[group.name] else { return nil }
         if let properties = entry.disputed { return LockstepError.describeDispute(in: group, about: properties) }
-        return entry.suspension ?? entry.suspensionByLevel ?? entry.durable?.suspension
+        return entry.suspension ?? entry.suspensionByLabels ?? entry.suspensionByLevel ?? entry.durable?.suspension
     }
 
     /// Returns true if a durable group waits only for a vote on new holders, and this node is a spare or was a holder before the vote.

@@ -23,7 +23,7 @@ extension DurableEntry {
     ///
     /// - Parameters:
     ///   - replicas: The members that have the state or may get it.
-    ///   - passedOver: The incarnations that a custom placement has not chosen.
+    ///   - passedOver: The incarnations that the placement leaves out for good.
     func holderSet(
         of members: [ClusterView.Member], among replicas: [ClusterView.Member], without passedOver: [UInt64],
         for plan: PlacementPlan,
@@ -47,7 +47,7 @@ extension DurableEntry {
                 max(
                     former.count + (vote.sets.isEmpty ? voting.count : 0), expected,
                     view.voters?.latest.voters.count ?? 0)
-            case .spread(let count, _): count
+            case .spread(let count, _, _): count
             case .custom: vote.sets.isEmpty ? 0 : former.count
             }
         let kept = sortedByPresence(others, among: replicas).prefix(max(0, room - voting.count))
