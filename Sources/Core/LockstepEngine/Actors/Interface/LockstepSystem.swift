@@ -137,13 +137,18 @@ public final class LockstepSystem: DistributedActorSystem {
         get {
             checkInside()
             running.value.wasContextRead = true
-            return running.value.context
+            var context = running.value.context
+            context.writingLogger = running.value.phase == .query || writesLinesOfUpdates ? logger : nil
+            return context
         }
         set {
             checkInside()
             running.value.context = newValue
         }
     }
+
+    /// True if this replica logs for all replicas.
+    private var writesLinesOfUpdates: Bool { !isReplaying && place == 0 }
 
     /// The `now` of ``context``, also between two calls.
     var timeOfLastUpdate: Timestamp { running.value.context.now }
@@ -294,7 +299,7 @@ public final class LockstepSystem: DistributedActorSystem {
 
     /// Logs the error of a timer that a shard has postponed.
     package func noteTimer(_ outcome: EncodedOutcome) {
-        guard case .failure(let error) = outcome.answer, skipError != nil || (!isReplaying && place == 0) else {
+        guard case .failure(let error) = outcome.answer, skipError != nil || writesLinesOfUpdates else {
             return
         }
         registry.logger.error(

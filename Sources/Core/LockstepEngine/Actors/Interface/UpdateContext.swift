@@ -1,4 +1,5 @@
 import FoundationEssentials
+import Logging
 
 /// The time, random numbers and identifiers that an update uses instead of its own: equal on every replica.
 ///
@@ -33,6 +34,25 @@ public struct UpdateContext: Sendable {
     /// between two updates, the same two on every replica.
     public private(set) var level = 1
 
+    /// The node's logger, through which each line of an update is written once, and not by every replica and every replay.
+    ///
+    /// ```swift
+    /// context.logger.info("an order was refused", metadata: ["order": "\(id)"])
+    /// ```
+    ///
+    /// The oldest replica writes the lines of updates, also those of an update that throws. Lines may be missing around the failure of that
+    /// member. A query's lines are written where the query runs. Each line has the metadata `group` and `version`.
+    public var logger: Logger {
+        guard var logger = writingLogger else { return Self.silentLogger }
+        logger[metadataKey: "group"] = "\(group)"
+        logger[metadataKey: "version"] = "\(version)"
+        return logger
+    }
+
+    private static let silentLogger = Logger(label: "lockstep") { _ in SwiftLogNoOpLogHandler() }
+
+    /// Nil unless this replica writes the lines of the running call.
+    var writingLogger: Logger?
     let group: GroupID
     /// The replicas of the group, and then all members of the view, which may call without a replica.
     private var callers: [ClusterView.Member]
