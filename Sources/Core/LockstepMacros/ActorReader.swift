@@ -243,7 +243,7 @@ extension ActorReader {
         if actor.keyType == nil || variable.isConstant {
             members.properties.append(.element(property))
         } else if variable.problemInKeyedActor(of: binding) == nil {
-            actor.variables.append(ActorVariable(property, binding, since: variable.attributes.since))
+            actor.variables.append(ActorVariable(property, binding, variable.attributes))
         }
         propertyCount += 1
     }

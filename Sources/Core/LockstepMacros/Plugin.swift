@@ -42,5 +42,6 @@ private var macros: [any Macro.Type] {
     [
         ReplicatedMacro.self, QueryMacro.self, DirectMacro.self, LocalMacro.self, RenamedMacro.self, SinceMacro.self,
         MigrationMacro.self, WireMacro.self, KeyedMacro.self, PerShardMacro.self, MigratedMacro.self, CreatesMacro.self,
+        IndexedMacro.self,
     ]
 }

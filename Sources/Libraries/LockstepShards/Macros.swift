@@ -41,6 +41,17 @@ public macro Replicated<Key>(key: Key.Type, level: Int = 1) =
 @attached(peer)
 public macro Creates() = #externalMacro(module: "LockstepMacros", type: "CreatesMacro")
 
+/// Marks a variable of an actor by key, so that ``ShardedHandle/page(by:in:order:after:limit:)`` can list the actors in its order.
+///
+/// ```swift
+/// @Indexed private var balance = 0
+/// ```
+///
+/// The variable must be `Comparable`, or an optional of such a type. An actor is not listed while its value is nil or NaN. A release may add or
+/// remove the mark without a migration.
+@attached(peer)
+public macro Indexed() = #externalMacro(module: "LockstepMacros", type: "IndexedMacro")
+
 /// Marks a method of a replicated actor that runs in the shard of its keys. An actor with such a method can be hosted in shards.
 ///
 /// ```swift

@@ -19,6 +19,7 @@ struct Example: Sendable, CustomTestStringConvertible {
                 "SharedValues.md",
             ].map { try Article($0, of: "Libraries/LockstepCoordination") }
             + [Article("LockstepCollections.md", of: "Core/LockstepCollections")]
+            + [Article("ActorsByKey.md", of: "Libraries/LockstepShards")]
             + ["LockstepByzantine", "LockstepCollectives", "LockstepShards", "LockstepStorage", "LockstepTesting"]
             .map { try Article("\($0).md", of: "Libraries/\($0)") }
             + ["LockstepFiles", "LockstepPipelines", "LockstepStore", "LockstepStreams"]

@@ -83,11 +83,30 @@ struct ActorStateExpansion {
         }
         let resetting = resets.inBraces(
             after: "\(access)mutating func resetLaterVariables(in system: Lockstep.LockstepSystem)")
-        let body = members(ofForm: 0) + conversions + (resets.isEmpty ? [] : [resetting])
+        let body = members(ofForm: 0) + conversions + (resets.isEmpty ? [] : [resetting]) + indexMembers
         return """
             /// The variables of one actor, as its shard stores them.
             \(body.inBraces(after: "\(access)struct LockstepState: \(Self.conformances)"))
             """
+    }
+
+    /// The members that declare the indexes; none if no variable is indexed.
+    private var indexMembers: [String] {
+        let indexed = variables.filter(\.isIndexed)
+        guard !indexed.isEmpty else { return [] }
+        let indexes = indexed.flatMap { variable in
+            let property = variable.property
+            let code =
+                "\(access)let \(property.name) = LockstepShards.ActorIndex(\(property.label), \\LockstepState.\(variable.field))"
+            return property.place?.reporting(code) ?? [code]
+        }
+        let additions = indexed.map { "indexes.add(Self.lockstepIndexes.\($0.property.name))" }
+        return [
+            indexes.inBraces(after: "\(access)struct LockstepIndexes"),
+            "\(access)static var lockstepIndexes: LockstepIndexes { LockstepIndexes() }",
+            additions.inBraces(
+                after: "\(access)static func addIndexes<Key>(to indexes: inout LockstepShards.ActorIndexes<Key, Self>)"),
+        ]
     }
 
     private func members(ofForm form: Int) -> [String] {

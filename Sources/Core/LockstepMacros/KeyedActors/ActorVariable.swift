@@ -7,10 +7,12 @@ struct ActorVariable {
     let declaration: String
     /// The level from which the variable keeps its value; nil if it always does.
     let since: Int?
+    let isIndexed: Bool
 
-    init(_ property: PropertyDescription, _ binding: PatternBindingSyntax, since: Int?) {
+    init(_ property: PropertyDescription, _ binding: PatternBindingSyntax, _ attributes: AttributeListSyntax) {
         self.property = property
-        self.since = since
+        since = attributes.since
+        isIndexed = attributes.has("Indexed")
         declaration =
             (binding.typeAnnotation?.trimmedDescription ?? "")
             + (binding.initializer?.trimmedDescription ?? "").afterSpace

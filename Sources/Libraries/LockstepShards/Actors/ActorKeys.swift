@@ -26,7 +26,8 @@ public struct ActorKeys<Replica: KeyedActor>: AsyncSequence, Sendable {
         public nonisolated(nonsending) mutating func next() async throws -> Replica.Key? {
             while page.isEmpty, !unlisted.isEmpty {
                 let slots = unlisted.prefix(pageSlots)
-                page = try await (shards.askAll(.actorKeys, about: slots) as [[Replica.Key]]).flatMap(\.self)[...]
+                let parts: [[Replica.Key]] = try await shards.askAll(ShardMethod.actorKeys.call(slots), about: slots)
+                page = parts.flatMap(\.self)[...]
                 unlisted = slots.upperBound..<unlisted.upperBound
                 if page.count < Self.usualPageKeys / 2 { pageSlots *= 2 }
             }
@@ -41,16 +42,18 @@ extension ShardedHandle where Replica: KeyedActor {
 
     /// The number of actors that have a state. The shards count at different moments.
     public nonisolated(nonsending) var count: Int {
-        get async throws { try await (shards.askAll(.actorCount, about: Slot.all) as [Int]).reduce(0, +) }
+        get async throws {
+            try await (shards.askAll(ShardMethod.actorCount.call(Slot.all), about: Slot.all) as [Int]).reduce(0, +)
+        }
     }
 }
 
 extension Shards {
     /// Runs a query of the shards themselves that sees each entry of some slots once.
-    fileprivate nonisolated(nonsending) func askAll<Answer: Decodable>(_ method: ShardMethod, about slots: Range<Int>)
+    nonisolated(nonsending) func askAll<Answer: Decodable>(_ call: EncodedCall, about slots: Range<Int>)
         async throws -> [Answer]
     {
-        let answers: [[UInt8]] = try await queryAll(method.call(slots), in: slots)
+        let answers: [[UInt8]] = try await queryAll(call, in: slots)
         return try answers.map { try WireReader.value(in: $0) }
     }
 }

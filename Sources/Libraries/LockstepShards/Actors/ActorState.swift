@@ -3,6 +3,15 @@
 /// Each field is encoded as an optional, so that a later release can add a variable, which then has its initial value.
 @_documentation(visibility: internal)
 public protocol ActorState: WireCodable, WireDescribed, Sendable {
+    /// A struct with an ``ActorIndex`` for each variable that is marked ``Indexed()``, under the variable's name.
+    associatedtype LockstepIndexes
+
+    /// The indexes by their names.
+    static var lockstepIndexes: LockstepIndexes { get }
+
+    /// Adds each of the ``lockstepIndexes`` to a list.
+    static func addIndexes<Key>(to indexes: inout ActorIndexes<Key, Self>)
+
     /// Creates the state with the declared initial values.
     init()
 
@@ -20,6 +29,12 @@ public protocol ActorState: WireCodable, WireDescribed, Sendable {
 }
 
 extension ActorState {
+    /// Nothing, for a state without indexes.
+    public static var lockstepIndexes: Void { () }
+
+    /// Does nothing, for a state without indexes.
+    public static func addIndexes<Key>(to indexes: inout ActorIndexes<Key, Self>) {}
+
     /// False, for the state of an earlier release, which runs no method.
     public static var needsCreation: Bool { false }
 

@@ -11,6 +11,9 @@ protocol RunningActors: AnyObject {
 
     /// Returns the encoded array of all keys.
     func encodedKeys() throws -> [UInt8]
+
+    /// Returns the encoded array of this shard's rows for a page.
+    func encodedRows(for query: PageQuery) throws -> [UInt8]
 }
 
 /// The actors of one shard. Only the code that `@Replicated(key:)` generates uses this type.
@@ -292,6 +295,8 @@ extension ActorTable: RunningActors {
     var runningKey: UInt64? { running?.digest }
 
     func encodedKeys() throws -> [UInt8] { try WireWriter.bytes(of: Array(states.keys)) }
+
+    func encodedRows(for query: PageQuery) throws -> [UInt8] { try states.entries.indexes.encodedRows(for: query) }
 
     func runHandler(for settlement: Settlement, ofKey encodedKey: [UInt8], on instance: AnyObject) throws {
         let key: Actor.Key = try WireReader.value(in: encodedKey)

@@ -109,6 +109,8 @@ extension KeyedActor {
         try lockstepActors.enter(key, from: self, body)
     }
 
+    static var hasIndexes: Bool { !ActorIndexes<Key, LockstepState>.declared().isEmpty }
+
     /// Prepares a new instance to run the actors of a shard.
     nonisolated func attachActors(making make: () throws -> AnyObject) throws {
         let spares = try (0..<ActorTable<Self>.nestingMax).compactMap { _ in try make() as? Self }

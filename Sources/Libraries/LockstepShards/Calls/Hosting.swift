@@ -244,6 +244,12 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
                 .invalidConfiguration,
                 "`keyedStorage` is `.disk`, and \"\(name)\" is not durable. Set `durability` too.")
         }
+        guard storage == .memory || (Replica.self as? any KeyedActor.Type)?.hasIndexes != true else {
+            throw LockstepError(
+                .unsupported,
+                "`keyedStorage` is `.disk`, and the indexes of \(Replica.self) would stay in memory. Remove `@Indexed`, or keep the actors in memory."
+            )
+        }
         var common = options
         common.keyedStorage = .memory
         common.ringBytes = options.ringBytes ?? ShardDefaults.ringBytes

@@ -31,6 +31,8 @@ struct KeyedEntries<Key: ShardKey, Value: Codable & Sendable>: Sendable {
     /// Empty if the entries are on disk.
     @usableFromInline var memory = ReplicatedMap<Key, Value>()
     @usableFromInline var disk: Disk?
+    /// Empty unless the entries are actors with indexed variables, which are always in memory.
+    @usableFromInline var indexes = ActorIndexes<Key, Value>.declared()
 
     @inlinable init() {}
 
@@ -71,12 +73,14 @@ struct KeyedEntries<Key: ShardKey, Value: Codable & Sendable>: Sendable {
     @inlinable
     mutating func set(_ value: consuming Value, for key: Key, digest: UInt64, after finding: Finding) {
         guard let finding else { return self[key, digest: digest] = .some(value) }
+        if !indexes.isEmpty { indexes.replace(memory[key, digest: digest], by: copy value, for: key, digest: digest) }
         memory.set(value, for: key, digest: digest, after: finding)
     }
 
     @usableFromInline
     enum Place {
         case memory(ReplicatedMap<Key, Value>.Place)
+        case indexed(Key, digest: UInt64)
         case disk(Key, digest: UInt64, isPresent: Bool)
     }
 
@@ -87,6 +91,7 @@ struct KeyedEntries<Key: ShardKey, Value: Codable & Sendable>: Sendable {
             let value = disk.value(for: key, digest)
             return (.disk(key, digest: digest, isPresent: value != nil), value)
         }
+        guard indexes.isEmpty else { return (.indexed(key, digest: digest), memory[key, digest: digest]) }
         let (place, value) = memory.take(key, digest: digest)
         return (.memory(place), value)
     }
@@ -95,6 +100,7 @@ struct KeyedEntries<Key: ShardKey, Value: Codable & Sendable>: Sendable {
     mutating func put(_ value: consuming Value?, at place: Place) {
         switch place {
         case .memory(let place): memory.put(value, at: place)
+        case .indexed(let key, let digest): setIndexed(value, for: key, digest)
         case .disk(let key, let digest, let isPresent): setRow(value, for: key, digest, wasPresent: isPresent)
         }
     }
@@ -102,10 +108,20 @@ struct KeyedEntries<Key: ShardKey, Value: Codable & Sendable>: Sendable {
     /// Adds an entry; returns false, and changes nothing, if the key is present.
     @inlinable
     mutating func insert(_ value: Value, for key: Key, digest: UInt64) -> Bool {
-        guard disk != nil else { return memory.insert(value, for: key, digest: digest) }
-        guard self[key, digest: digest] == nil else { return false }
-        setRow(value, for: key, digest, wasPresent: false)
+        guard disk == nil else {
+            guard self[key, digest: digest] == nil else { return false }
+            setRow(value, for: key, digest, wasPresent: false)
+            return true
+        }
+        guard memory.insert(value, for: key, digest: digest) else { return false }
+        if !indexes.isEmpty { indexes.replace(nil, by: value, for: key, digest: digest) }
         return true
+    }
+
+    @usableFromInline
+    mutating func setIndexed(_ value: Value?, for key: Key, _ digest: UInt64) {
+        indexes.replace(memory[key, digest: digest], by: value, for: key, digest: digest)
+        memory[key, digest: digest] = value
     }
 
     @usableFromInline
@@ -152,16 +168,17 @@ struct KeyedEntries<Key: ShardKey, Value: Codable & Sendable>: Sendable {
     @inlinable
     mutating func remove(_ key: Key, digest: UInt64, at cursor: inout Cursor) {
         guard case .ranks(let ranks) = cursor else { return setRow(nil, for: key, digest, wasPresent: true) }
-        memory[key, digest: digest] = nil
+        self[key, digest: digest] = nil
         cursor = .ranks(ranks.lowerBound - 1..<ranks.upperBound - 1)
     }
 
     mutating func removeAll() {
         memory = ReplicatedMap()
+        if !indexes.isEmpty { indexes = .declared() }
         ownDisk()?.rows.removeAll()
     }
 
-    /// Keeps the entries of some whole slots for a query, by adding those or by removing the others, whichever are fewer.
+    /// Keeps the entries of some whole slots for a query, by adding those or by removing the others, whichever are fewer. The indexes stay whole.
     @inlinable
     mutating func showOnly(_ chosen: [ClosedRange<UInt64>]) {
         guard disk == nil else { return showOnlyRows(chosen) }

@@ -275,6 +275,8 @@ enum ShardMethod: String, CaseIterable {
     case actorKeys = "lockstep.actorKeys(_:)"
     /// Returns the number of the actors that a ``SlotQuery`` sees.
     case actorCount = "lockstep.actorCount(_:)"
+    /// Answers a ``PageQuery``.
+    case page = "lockstep.page(_:)"
 
     /// The methods that no task calls, and without which other shards would wait for ever.
     static let ofProtocol: [ShardMethod] = [.receive, .resume, .retry, .wake, .fire, .settle]
@@ -289,7 +291,7 @@ enum ShardMethod: String, CaseIterable {
     var number: UInt32 { Self.numbers.first { $0.method == self }?.number ?? 0 }
 
     var isQuery: Bool {
-        [.outcomes, .ask, .readStep, .checkMove, .changes, .news, .actorKeys, .actorCount].contains(self)
+        [.outcomes, .ask, .readStep, .checkMove, .changes, .news, .actorKeys, .actorCount, .page].contains(self)
     }
 
     /// True if the method may be the call of a ``SlotQuery`` or an ``OrderedQuery``.

@@ -84,6 +84,7 @@ struct ShardUpdate {
         case .news: return try WireWriter.bytes(of: news(after: WireReader.value(in: argument)))
         case .actorKeys: return try shard.actors?.encodedKeys()
         case .actorCount: return try WireWriter.bytes(of: visit(KeyedMapVisit(.count)).total)
+        case .page: return try shard.actors?.encodedRows(for: WireReader.value(in: argument))
         }
         return nil
     }
@@ -212,15 +213,24 @@ struct ShardUpdate {
         guard !covered.isEmpty || wanted.isEmpty else {
             return SlotQuery.Answer(covered: [], pointers: pointers, outcome: nil)
         }
-        let counted = visit(KeyedMapVisit(.count, slots: covered.ranges))
-        var shown = counted.count < counted.total ? visit(KeyedMapVisit(.show, slots: covered.ranges)) : nil
+        var call = query.call
+        var shown: KeyedMapVisit?
+        if call.method == ShardMethod.page.number {
+            // A page skips the other slots itself, because hiding them would cost as much as all their entries.
+            var page: PageQuery = try ShardMethod.argument(of: call)
+            page.slots = Array(covered.ranges)
+            call = try ShardMethod.page.call(page)
+        } else if case let counted = visit(KeyedMapVisit(.count, slots: covered.ranges)), counted.count < counted.total
+        {
+            shown = visit(KeyedMapVisit(.show, slots: covered.ranges))
+        }
         shard.mode = .slotQuery
         defer {
             shard.mode = .delivery
             shown?.work = .showAll
             if let shown { visit(shown) }
         }
-        return SlotQuery.Answer(covered: Array(covered.ranges), pointers: pointers, outcome: runCall(query.call))
+        return SlotQuery.Answer(covered: Array(covered.ranges), pointers: pointers, outcome: runCall(call))
     }
 
     // MARK: - Surveys
