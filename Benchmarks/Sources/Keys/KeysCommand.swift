@@ -1,12 +1,13 @@
 import Glibc
 import LockstepShards
 
-/// Measures calls by key, references, clients, idle actors, rollbacks and effects, with all nodes in this process.
+/// Measures calls by key, references, clients, idle actors, pages, rollbacks and effects, with all nodes in this process.
 @main
 enum KeysCommand {
     private static let usage = """
         usage: Keys calls | actors | references | client [CALLS]
                Keys memory-of-actors | memory-of-map [CARTS]
+               Keys pages [ACTORS]
                Keys rollback [ENTRIES]
                Keys effects
         """
@@ -22,6 +23,7 @@ enum KeysCommand {
         case "client": try await withNodes(3) { try await measureClient(count ?? 20_000, on: $0) }
         case "memory-of-actors": try await withNodes(1) { try await measureIdleActors(count ?? 5_000_000, on: $0) }
         case "memory-of-map": try await withNodes(1) { try await measureMapEntries(count ?? 5_000_000, on: $0) }
+        case "pages": try await withNodes(3) { try await measurePages(actors: count ?? 1_000_000, on: $0) }
         case "rollback": try await withNodes(1) { try await measureRollback(entries: count ?? 1_000_000, on: $0) }
         case "effects": try await withNodes(3) { try await measureEffects(on: $0) }
         default: fail(usage)

@@ -47,8 +47,8 @@ public macro Creates() = #externalMacro(module: "LockstepMacros", type: "Creates
 /// @Indexed private var balance = 0
 /// ```
 ///
-/// The variable must be `Comparable`, or an optional of such a type. An actor is not listed while its value is nil or NaN. A release may add or
-/// remove the mark without a migration.
+/// The variable must be `Comparable`, or an optional of such a type, and that type must be as visible as the actor. An actor is not listed while its
+/// value is nil or NaN. A release may add or remove the mark without a migration.
 @attached(peer)
 public macro Indexed() = #externalMacro(module: "LockstepMacros", type: "IndexedMacro")
 

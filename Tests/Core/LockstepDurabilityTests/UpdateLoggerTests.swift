@@ -9,9 +9,15 @@ private distributed actor Talker {
     private var count = 0
 
     distributed func say(_ word: String) {
-        count += 1
-        context.logger.info("said \(word)")
+        context.logger.info("said \(word)", metadata: ["number": "\(next())"])
     }
+
+    private func next() -> Int {
+        count += 1
+        return count
+    }
+
+    @Query distributed func total() -> Int { count }
 
     @Query distributed func ask(_ word: String) { context.logger.info("said \(word)") }
 }
@@ -39,6 +45,7 @@ struct UpdateLoggerTests {
             try await talkers[1].ask("query")
             try await cluster.lines.wait(for: "said query")
             try await say("second", through: talkers[2])
+            for talker in talkers { #expect(try await talker.total() == 2) }
             let oldest = try await talkers[0].group.status().placement.replicas[0]
             await cluster.crash(oldest)
             try await say("third", through: talkers[oldest == "c" ? 0 : 2])

@@ -36,6 +36,8 @@ private struct Counted: Comparable, Codable, Sendable {
     static let comparisons = Atomic(0)
 
     let number: Int
+    /// Counts for `==`, and not for `<`.
+    var note = ""
 
     static func < (one: Self, other: Self) -> Bool {
         comparisons.add(1, ordering: .relaxed)
@@ -50,10 +52,10 @@ private distributed actor Booking {
 
     distributed func set(price: Int) { self.price = price }
 
-    distributed func set(rank: Int) { self.rank = Counted(number: rank) }
+    distributed func set(rank: Int) { self.rank = Counted(number: rank, note: key.tenant) }
 }
 
-@Suite("Indexes and pages", .timeLimit(.minutes(2)))
+@Suite("Indexes and pages", .serialized, .timeLimit(.minutes(2)))
 struct IndexTests {
     /// Returns the rows of all pages by balance.
     private func list(
@@ -185,6 +187,18 @@ struct IndexTests {
             let page = try await bookings.page(by: \.rank, in: Counted(number: 2000)..., limit: 20)
             #expect(page.rows.map(\.value.number) == Array(2000..<2020))
             #expect(Counted.comparisons.load(ordering: .relaxed) - before < 300)
+        }
+    }
+
+    @Test("Values that differ, although neither is less, are each listed once")
+    func equivalentValues() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            let bookings = try await cluster["a"].host("bookings") { Booking(actorSystem: $0) }
+            let seats = (0..<50).map { Seat(tenant: "\($0)", number: 0) }
+            for seat in seats { try await bookings[seat].set(rank: 1) }
+            for seat in seats.dropFirst(20) { try await bookings[seat].set(rank: 2) }
+            let page = try await bookings.page(by: \.rank, in: ...Counted(number: 1), limit: 50)
+            #expect(page.rows.count == 20 && Set(page.rows.map(\.key)) == Set(seats.prefix(20)))
         }
     }
 

@@ -11,6 +11,13 @@ distributed actor Basket {
     @Query distributed func all() -> [String] { items }
 }
 
+@Replicated(key: String.self)
+private distributed actor RankedBasket {
+    @Indexed private var count = 0
+
+    distributed func add() { count += 1 }
+}
+
 func hostBaskets(on node: Node) async throws -> Basket.Sharded {
     var options = GroupOptions(durability: .everyMember)
     options.keyedStorage = .disk
@@ -74,6 +81,16 @@ struct ShardsOnDiskTests {
         var options = GroupOptions(durability: .everyMember)
         options.keyedStorage = .disk
         return options
+    }
+
+    @Test("An actor with an index is refused on disk, because the index would need the memory")
+    func indexOnDisk() async throws {
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            let error = await #expect(throws: LockstepError.self) {
+                _ = try await cluster["a"].host("baskets", options: onDisk) { RankedBasket(actorSystem: $0) }
+            }
+            #expect(error?.code == .unsupported)
+        }
     }
 
     @Test("A keyed map on disk shows the same entries and ranks as a map in memory, through resizes and restarts")

@@ -74,7 +74,8 @@ package final class VerbsWindow: Sendable {
     package var writeStatus: WriteStatus {
         queue.withLock { queue in
             queue.takeCompletions()
-            return queue.isBroken ? .failed : queue.isIdle ? .arrived : .inFlight
+            guard !queue.isBroken else { return .failed }
+            return queue.isIdle ? .arrived : .inFlight
         }
     }
 

@@ -87,34 +87,36 @@ private protocol IndexTable<Key, State>: Sendable {
 
 /// The keys of a shard's actors, in the order of one variable.
 private struct SortedKeys<Key: ShardKey, State, Value: Comparable & Codable & Sendable>: IndexTable {
-    @Wire
-    struct Place: Comparable, Codable, Sendable {
-        let value: Value
-        let digest: UInt64
-
-        static func < (one: Self, other: Self) -> Bool { (one.value, one.digest) < (other.value, other.digest) }
-    }
+    typealias Place = IndexPlace<Value>
 
     let index: ActorIndex<State, Value>
     /// Several keys may share a digest.
     var keys = ReplicatedSortedMap<Place, [Key]>()
+
+    /// True if an entry was not found at its place, which only an inconsistent `<` can cause.
+    var isDamaged = false
 
     var name: String { index.name }
 
     mutating func replace(_ old: State?, by new: State?, for key: Key, digest: UInt64) {
         let oldPlace = old.flatMap(index.value).map { Place(value: $0, digest: digest) }
         let newPlace = new.flatMap(index.value).map { Place(value: $0, digest: digest) }
-        guard oldPlace != newPlace else { return }
+        let isUnchanged = oldPlace == newPlace && oldPlace?.value == newPlace?.value
+        guard !isUnchanged, !isDamaged else { return }
         if let oldPlace {
-            guard let listed = keys.removeValue(forKey: oldPlace) else {
-                preconditionFailure("an index must list each entry that has a value")
-            }
+            guard let listed = keys.removeValue(forKey: oldPlace), listed.contains(key) else { return isDamaged = true }
             if listed.count > 1 { keys[oldPlace] = listed.filter { $0 != key } }
         }
         if let newPlace { keys[newPlace, default: []].append(key) }
     }
 
     func encodedRows(for query: PageQuery) throws -> [UInt8] {
+        guard !isDamaged else {
+            throw LockstepError(
+                .invalid,
+                "The index of \"\(name)\" has no order, because the `<` of \(Value.self) contradicts itself. Fix that operator."
+            )
+        }
         let bounds: PageBounds<Value> = try WireReader.value(in: query.bounds)
         let slots = RangeSet(query.slots)
         var ranks = ranks(within: bounds)
@@ -122,9 +124,8 @@ private struct SortedKeys<Key: ShardKey, State, Value: Comparable & Codable & Se
         while rows.count < query.limit, let rank = bounds.isReversed ? ranks.popLast() : ranks.popFirst() {
             let (place, listed) = keys[rank: rank]
             guard slots.contains(Slot.of(digest: place.digest)) else { continue }
-            rows += try listed.map {
-                IndexRow(value: place.value, digest: place.digest, key: try WireWriter.bytes(of: $0))
-            }.filter(bounds.isAfterCursor)
+            let ofPlace = try listed.map { IndexRow(place: place, key: try WireWriter.bytes(of: $0)) }
+            rows += ofPlace.filter(bounds.isAfterCursor).sorted(by: bounds.precedes).prefix(query.limit - rows.count)
         }
         return try WireWriter.bytes(of: rows)
     }
@@ -139,8 +140,12 @@ private struct SortedKeys<Key: ShardKey, State, Value: Comparable & Codable & Se
                 bounds.includesUpper
                 ? rank(after: Place(value: upper, digest: .max)) : keys.rank(of: Place(value: upper, digest: 0))
         }
-        if let cursor = bounds.cursor.map({ Place(value: $0.value, digest: $0.digest) }) {
-            if bounds.isReversed { end = min(end, rank(after: cursor)) } else { start = max(start, keys.rank(of: cursor)) }
+        if let cursor = bounds.cursor?.place {
+            if bounds.isReversed {
+                end = min(end, rank(after: cursor))
+            } else {
+                start = max(start, keys.rank(of: cursor))
+            }
         }
         return start..<max(start, end)
     }

@@ -26,7 +26,7 @@ extension ShardedHandle where Replica: KeyedActor {
     /// let more = try await accounts.page(by: \.balance, in: ..<0, after: debtors.next, limit: 20)
     /// ```
     ///
-    /// Each shard reads at most `limit` + 1 rows, however many actors it has. The shards answer at different moments. An actor whose value
+    /// Each shard returns at most `limit` + 1 rows, however many actors it has. The shards answer at different moments. An actor whose value
     /// stays the same is in exactly one of the pages, also during a resize.
     ///
     /// - Parameters:
@@ -52,7 +52,7 @@ extension ShardedHandle where Replica: KeyedActor {
         let parts: [[IndexRow<Value>]] = try await shards.askAll(ShardMethod.page.call(query), about: Slot.all)
         let rows = parts.joined().sorted(by: bounds.precedes)
         return ActorPage(
-            rows: try rows.prefix(limit).map { (try WireReader.value(in: $0.key), $0.value) },
+            rows: try rows.prefix(limit).map { (try WireReader.value(in: $0.key), $0.place.value) },
             next: rows.count > limit ? PageCursor(index: index, row: try WireWriter.bytes(of: rows[limit - 1])) : nil)
     }
 }

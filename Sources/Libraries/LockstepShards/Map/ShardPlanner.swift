@@ -27,7 +27,8 @@ package struct ShardPlanner: Sendable {
                 isPlanned = false
                 retryPause = tuning.growthDelay
             }
-            guard !isPlanned, members.first?.name == node else { continue }
+            // Without any member for the replicas, the actor is suspended, and no number suits it.
+            guard !isPlanned, hosts.count > 0, members.first?.name == node else { continue }
             do {
                 isPlanned = try await follow(hosts, unchangedFor: .nanoseconds(now() - seenSince), control)
             } catch {

@@ -53,6 +53,27 @@ struct PlacementStateTests {
         #expect(replicas(state, view) == "bcd+")
     }
 
+    @Test("A leaving member does not wait for heirs that lack the labels")
+    func withoutLabels() {
+        let view = view(1, "abc", as: "b")
+        var state = hosted(.replicas(1, where: ["host": "hb"]), in: view)
+        #expect(replicas(state, view) == "b+")
+        state.noteLeaving(view.me)
+        #expect(state.mayLeave(view))
+    }
+
+    @Test("A group whose only labelled member is leaving waits for another such member")
+    func labelledMemberLeaves() {
+        let view = view(1, "ab")
+        var state = CatalogueState()
+        state.noteLeaving(view.members[1])
+        for member in view.members {
+            _ = state.host(registration(.replicas(1, where: ["host": "hb"])), on: member, in: view)
+        }
+        state.enter(self.view(2, "a"))
+        #expect(state.suspension(of: "g")?.contains("no member with those labels") == true)
+    }
+
     /// Supplies the results of the members' placement functions.
     private func answer(_ state: inout CatalogueState, _ answers: [Character: String], in view: ClusterView) {
         for member in view.members {

@@ -138,7 +138,7 @@ public final class LockstepSystem: DistributedActorSystem {
             checkInside()
             running.value.wasContextRead = true
             var context = running.value.context
-            context.writingLogger = running.value.phase == .query || writesLinesOfUpdates ? logger : nil
+            context.writingLogger = writesLinesOfCall ? logger : nil
             return context
         }
         set {
@@ -149,6 +149,9 @@ public final class LockstepSystem: DistributedActorSystem {
 
     /// True if this replica logs for all replicas.
     private var writesLinesOfUpdates: Bool { !isReplaying && place == 0 }
+
+    /// True if this replica logs for the running call. A query that passes pending updates runs again, because it has read the context.
+    private var writesLinesOfCall: Bool { running.value.phase == .query ? passedKeys == nil : writesLinesOfUpdates }
 
     /// The `now` of ``context``, also between two calls.
     var timeOfLastUpdate: Timestamp { running.value.context.now }

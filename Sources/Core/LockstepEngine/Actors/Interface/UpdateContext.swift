@@ -42,14 +42,12 @@ public struct UpdateContext: Sendable {
     ///
     /// The oldest replica writes the lines of updates, also those of an update that throws. Lines may be missing around the failure of that
     /// member. A query's lines are written where the query runs. Each line has the metadata `group` and `version`.
+    ///
+    /// Every replica evaluates each message and its metadata, whatever the level of its log, so that all replicas run the same code.
     public var logger: Logger {
-        guard var logger = writingLogger else { return Self.silentLogger }
-        logger[metadataKey: "group"] = "\(group)"
-        logger[metadataKey: "version"] = "\(version)"
-        return logger
+        let handler = CallLogHandler(target: writingLogger, metadata: ["group": "\(group)", "version": "\(version)"])
+        return Logger(label: "lockstep") { _ in handler }
     }
-
-    private static let silentLogger = Logger(label: "lockstep") { _ in SwiftLogNoOpLogHandler() }
 
     /// Nil unless this replica writes the lines of the running call.
     var writingLogger: Logger?

@@ -9,7 +9,7 @@ extension CatalogueEntry {
         guard stage == .active else { return stage == .waiting && (durable == nil || isStuck) }
         let others = view.members.filter { other in
             other != member && other.role.hosts && !isLeaving(other.incarnation)
-                && hosts[other.incarnation]?.hasRefused != true
+                && hosts[other.incarnation]?.mayServe != false
         }
         let whole = others.filter { hosts[$0.incarnation]?.status == .whole }
         guard !whole.isEmpty else { return false }

@@ -4,7 +4,7 @@ extension CatalogueEntry {
     func toleratedFailures(among heard: [ClusterView.Member], in view: ClusterView) -> Int? {
         let voters = durableVoters
         guard stage == .active else { return stage == .searching || !voters.isEmpty ? 0 : nil }
-        let present = heard.filter { hosts[$0.incarnation]?.hasRefused == false }
+        let present = heard.filter { hosts[$0.incarnation]?.mayServe == true }
         // A spare takes the place of a replica, as long as one replica with the state is left.
         let forPlacement = present.count - plan.least
         guard keepsState else { return forPlacement }

@@ -74,6 +74,9 @@ struct CatalogueEntry: Codable, Sendable {
         /// True from a difference with another build until the member has the state again.
         var isOutvoted = false
 
+        /// True if the member has a replica that works, or may get one.
+        var mayServe: Bool { !hasRefused && (isAdmitted || status != .spare) }
+
         /// True while the member is being given the state.
         var isRestoring: Bool { status == .restoring && !hasRefused }
     }
@@ -368,8 +371,8 @@ struct CatalogueEntry: Codable, Sendable {
             inheritance.loss = loss
             stage = .waiting
             guard !plan.isCustom else { return poll.ask() }
-            guard hosts.values.contains(where: \.isAdmitted) else { return }
-            activate(assigned(in: view, loads), in: view)
+            guard case let replicas = assigned(in: view, loads), !replicas.isEmpty else { return }
+            activate(replicas, in: view)
             suspend(unlessEnoughIn: view)
         }
     }
@@ -464,7 +467,7 @@ struct CatalogueEntry: Codable, Sendable {
 
     /// The reason why a group does not begin, if that is the lack of a member with its labels.
     var suspensionByLabels: String? {
-        guard stage == .waiting, !hosts.isEmpty, !hosts.values.contains(where: \.isAdmitted) else { return nil }
+        guard stage == .waiting, !hasAdmittedHost, hosts.values.contains(where: { !$0.isAdmitted }) else { return nil }
         return "its placement is \(plan), and no member with those labels hosts it"
     }
 
@@ -645,7 +648,7 @@ struct CatalogueEntry: Codable, Sendable {
         if stage == .searching { return hosts[node].map { $0.status == .spare } ?? true }
         guard keepsState, stage == .active, let host = hosts[node], host.status == .whole else { return true }
         let others = view.members.filter { $0.incarnation != node && $0.role.hosts }.map { hosts[$0.incarnation] }
-            .filter { $0?.hasRefused != true }
+            .filter { $0?.mayServe != false }
         guard others.contains(where: { $0?.status != .whole }) else { return true }
         guard host.isLeaving else { return false }
         let heirs = others.filter { $0?.isLeaving != true }

@@ -23,7 +23,7 @@ extension DurableEntry {
     ///
     /// - Parameters:
     ///   - replicas: The members that have the state or may get it.
-    ///   - passedOver: The incarnations that the placement leaves out for good.
+    ///   - passedOver: The incarnations that the placement leaves out permanently.
     func holderSet(
         of members: [ClusterView.Member], among replicas: [ClusterView.Member], without passedOver: [UInt64],
         for plan: PlacementPlan,
