@@ -105,7 +105,7 @@ struct ActorStateExpansion {
             indexes.inBraces(after: "\(access)struct LockstepIndexes"),
             "\(access)static var lockstepIndexes: LockstepIndexes { LockstepIndexes() }",
             additions.inBraces(
-                after: "\(access)static func addIndexes<Key>(to indexes: inout LockstepShards.ActorIndexes<Key, Self>)"),
+                after: "\(access)static func addIndexes(to indexes: inout LockstepShards.ActorIndexes<Self>)"),
         ]
     }
 

@@ -10,7 +10,7 @@ public protocol ActorState: WireCodable, WireDescribed, Sendable {
     static var lockstepIndexes: LockstepIndexes { get }
 
     /// Adds each of the ``lockstepIndexes`` to a list.
-    static func addIndexes<Key>(to indexes: inout ActorIndexes<Key, Self>)
+    static func addIndexes(to indexes: inout ActorIndexes<Self>)
 
     /// Creates the state with the declared initial values.
     init()
@@ -33,7 +33,7 @@ extension ActorState {
     public static var lockstepIndexes: Void { () }
 
     /// Does nothing, for a state without indexes.
-    public static func addIndexes<Key>(to indexes: inout ActorIndexes<Key, Self>) {}
+    public static func addIndexes(to indexes: inout ActorIndexes<Self>) {}
 
     /// False, for the state of an earlier release, which runs no method.
     public static var needsCreation: Bool { false }

@@ -296,7 +296,7 @@ extension ActorTable: RunningActors {
 
     func encodedKeys() throws -> [UInt8] { try WireWriter.bytes(of: Array(states.keys)) }
 
-    func encodedRows(for query: PageQuery) throws -> [UInt8] { try states.entries.indexes.encodedRows(for: query) }
+    func encodedRows(for query: PageQuery) throws -> [UInt8] { try states.entries.encodedRows(for: query) }
 
     func runHandler(for settlement: Settlement, ofKey encodedKey: [UInt8], on instance: AnyObject) throws {
         let key: Actor.Key = try WireReader.value(in: encodedKey)

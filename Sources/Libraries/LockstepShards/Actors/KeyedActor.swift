@@ -109,7 +109,7 @@ extension KeyedActor {
         try lockstepActors.enter(key, from: self, body)
     }
 
-    static var hasIndexes: Bool { !ActorIndexes<Key, LockstepState>.declared().isEmpty }
+    static var hasIndexes: Bool { !ActorIndexes<LockstepState>.declared().isEmpty }
 
     /// Prepares a new instance to run the actors of a shard.
     nonisolated func attachActors(making make: () throws -> AnyObject) throws {

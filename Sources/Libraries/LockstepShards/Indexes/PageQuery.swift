@@ -10,22 +10,6 @@ struct PageQuery: Codable, Sendable {
     var slots: [Range<Int>] = []
 }
 
-/// A place in an index. Only the `<` of its value counts, because many types compare more fields in `==`.
-@Wire
-struct IndexPlace<Value: Comparable & Codable & Sendable>: Comparable, Codable, Sendable {
-    let value: Value
-    /// The position of the key.
-    let digest: UInt64
-
-    static func < (one: Self, other: Self) -> Bool {
-        one.value < other.value || one.digest < other.digest && !(other.value < one.value)
-    }
-
-    static func == (one: Self, other: Self) -> Bool {
-        one.digest == other.digest && !(one.value < other.value) && !(other.value < one.value)
-    }
-}
-
 /// One actor in an index. All shards order their rows alike.
 @Wire
 struct IndexRow<Value: Comparable & Codable & Sendable>: Comparable, Codable, Sendable {

@@ -32,7 +32,7 @@ struct KeyedEntries<Key: ShardKey, Value: Codable & Sendable>: Sendable {
     @usableFromInline var memory = ReplicatedMap<Key, Value>()
     @usableFromInline var disk: Disk?
     /// Empty unless the entries are actors with indexed variables, which are always in memory.
-    @usableFromInline var indexes = ActorIndexes<Key, Value>.declared()
+    @usableFromInline var indexes = ActorIndexes<Value>.declared()
 
     @inlinable init() {}
 
@@ -73,7 +73,7 @@ struct KeyedEntries<Key: ShardKey, Value: Codable & Sendable>: Sendable {
     @inlinable
     mutating func set(_ value: consuming Value, for key: Key, digest: UInt64, after finding: Finding) {
         guard let finding else { return self[key, digest: digest] = .some(value) }
-        if !indexes.isEmpty { indexes.replace(memory[key, digest: digest], by: copy value, for: key, digest: digest) }
+        if !indexes.isEmpty { indexes.replace(memory[key, digest: digest], by: copy value, digest: digest) }
         memory.set(value, for: key, digest: digest, after: finding)
     }
 
@@ -114,13 +114,13 @@ struct KeyedEntries<Key: ShardKey, Value: Codable & Sendable>: Sendable {
             return true
         }
         guard memory.insert(value, for: key, digest: digest) else { return false }
-        if !indexes.isEmpty { indexes.replace(nil, by: value, for: key, digest: digest) }
+        if !indexes.isEmpty { indexes.replace(nil, by: value, digest: digest) }
         return true
     }
 
     @usableFromInline
     mutating func setIndexed(_ value: Value?, for key: Key, _ digest: UInt64) {
-        indexes.replace(memory[key, digest: digest], by: value, for: key, digest: digest)
+        indexes.replace(memory[key, digest: digest], by: value, digest: digest)
         memory[key, digest: digest] = value
     }
 
@@ -170,6 +170,15 @@ struct KeyedEntries<Key: ShardKey, Value: Codable & Sendable>: Sendable {
         guard case .ranks(let ranks) = cursor else { return setRow(nil, for: key, digest, wasPresent: true) }
         self[key, digest: digest] = nil
         cursor = .ranks(ranks.lowerBound - 1..<ranks.upperBound - 1)
+    }
+
+    /// Returns the encoded array of the first rows that a query asks of an index.
+    func encodedRows(for query: PageQuery) throws -> [UInt8] {
+        try indexes.encodedRows(for: query) { digest in
+            try memory.ranks(ofDigests: digest...digest).map(memory.entry).map {
+                (try WireWriter.bytes(of: $0.key), $0.value)
+            }
+        }
     }
 
     mutating func removeAll() {
