@@ -169,6 +169,7 @@ let package = Package(
         .library(name: "LockstepStore", targets: ["LockstepStore"]),
         .library(name: "LockstepStreams", targets: ["LockstepStreams"]),
         .library(name: "LockstepTesting", targets: ["LockstepTesting"]),
+        .library(name: "LockstepWorkflows", targets: ["LockstepWorkflows"]),
         .executable(name: "lockstep", targets: ["LockstepCommand"]),
         .executable(name: "lockstep-lab", targets: ["LockstepLab"]),
         .executable(name: "lockstep-perf", targets: ["LockstepPerf"]),
@@ -239,6 +240,7 @@ let package = Package(
         .swift("Libraries/LockstepCollectives", ["Lockstep"]),
         .swift("Libraries/LockstepCoordination", ["Lockstep", "LockstepCollections", .deque, .logging]),
         .swift("Libraries/LockstepShards", ["Lockstep", "LockstepCollections", .deque, .logging]),
+        .swift("Libraries/LockstepWorkflows", ["Lockstep", "LockstepShards", .logging]),
         .swift(
             "Libraries/LockstepByzantine",
             ["Lockstep", "LockstepNetwork", "LockstepCrypto", .logging, .nioCore, .nioPosix]),
@@ -311,7 +313,7 @@ let package = Package(
                 "LockstepCoordination", "LockstepFabric", "LockstepFiles", "LockstepKafka", "LockstepLog",
                 "LockstepMirror", "LockstepMount", "LockstepPipelines", "LockstepProcesses", "LockstepRedis",
                 "LockstepSettings", "LockstepShards", "LockstepStorage", "LockstepStore", "LockstepStreams",
-                .argumentParser, .logging,
+                "LockstepWorkflows", .argumentParser, .logging,
             ]),
 
         // Bindings: the library for C and Python.
@@ -390,7 +392,7 @@ let package = Package(
             [
                 "Lockstep", "LockstepByzantine", "LockstepCollectives", "LockstepCoordination", "LockstepFiles",
                 "LockstepKafka", "LockstepPipelines", "LockstepRedis", "LockstepSettings", "LockstepShards",
-                "LockstepStorage", "LockstepStore", "LockstepStreams", "LockstepTesting",
+                "LockstepStorage", "LockstepStore", "LockstepStreams", "LockstepTesting", "LockstepWorkflows",
             ], exclude: ["Fixtures"]),
         .tests(
             "Core/LockstepNodeTests",
@@ -420,6 +422,9 @@ let package = Package(
             "Libraries/LockstepStorageTests",
             ["Lockstep", "LockstepProcesses", "LockstepShards", "LockstepStorage", "LockstepTesting"]),
         .tests("Libraries/LockstepTestingTests", ["Lockstep", "LockstepModels", "LockstepShards", "LockstepTesting"]),
+        .tests("Libraries/LockstepWatchTests", ["Lockstep", "LockstepShards", "LockstepTesting"]),
+        .tests(
+            "Libraries/LockstepWorkflowsTests", ["Lockstep", "LockstepShards", "LockstepTesting", "LockstepWorkflows"]),
         .tests("Services/LockstepFilesTests", ["Lockstep", "LockstepFiles", "LockstepTesting"]),
         .tests("Services/LockstepPipelinesTests", ["Lockstep", "LockstepPipelines", "LockstepTesting", .logging]),
         .tests(
@@ -440,7 +445,7 @@ let package = Package(
             [
                 "Lockstep", "LockstepCertificates", "LockstepCommand", "LockstepConsole", "LockstepDemo", "LockstepLab",
                 "LockstepMonitoring", "LockstepProcesses", "LockstepSettings", "LockstepShards", "LockstepStore",
-                "LockstepTestSupport", "LockstepTesting", .configuration,
+                "LockstepTestSupport", "LockstepTesting", "LockstepWorkflows", .configuration,
             ]),
         .tests(
             "Operations/LockstepMirrorTests",

@@ -27,7 +27,8 @@ struct LockstepCommand: AsyncParsableCommand {
             StoreCommand.self, MountCommand.self, ServeCommand.self, RunCommand.self, StatusCommand.self,
             MembersCommand.self,
             DrainCommand.self, RemoveCommand.self, AdmitCommand.self, GroupCommand.self,
-            ShardsCommand.self, SchemaCommand.self, BackupCommand.self, RestoreCommand.self, LogCommand.self,
+            ShardsCommand.self, WorkflowsCommand.self, SchemaCommand.self, BackupCommand.self, RestoreCommand.self,
+            LogCommand.self,
             MirrorCommand.self, DoctorCommand.self,
             SetupCommand.self, CertificateCommand.self, CredentialsCommand.self,
         ]

@@ -56,6 +56,11 @@ package final class ClientCall: @unchecked Sendable {
 
     var isUpdate: Bool { sequence != nil }
 
+    /// True for a query that the member may keep until it has news.
+    var isWaitingQuery: Bool {
+        if case .ask(let question) = content { question.mode == .waiting } else { false }
+    }
+
     /// The size of the encoded arguments.
     var argumentBytes: Int {
         switch content {
@@ -79,6 +84,7 @@ struct ClientQuestion {
     let target: Target
     let isQuery: Bool
     let way: QueryWay
+    let mode: QueryMode?
     /// The point in the history that a query sees; nil for the present.
     let point: PastPoint?
     let method: UInt32

@@ -234,6 +234,18 @@ final class ClientChannel: ClientCalling {
         return try referenceScope.run { try outcome.value }
     }
 
+    nonisolated(nonsending) func ask(
+        _ call: EncodedCall, _ mode: QueryMode, _ consistency: Consistency, within timeout: Int64
+    ) async throws -> [UInt8] {
+        let outcome = try await inSession(within: timeout) {
+            let reply = try begin(.any, call.method, consistency, mode, within: $0) {
+                $0.add(encodedBytes: call.arguments)
+            }
+            return try await reply.value(as: ClientAnswer.self).outcome
+        }
+        return try referenceScope.run { try outcome.value }
+    }
+
     nonisolated(nonsending) func askAll(
         _ method: UInt32, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> [MemberAnswer] {
@@ -243,7 +255,8 @@ final class ClientChannel: ClientCalling {
     }
 
     private func begin(
-        _ target: ClientQuestion.Target, _ method: UInt32, _ consistency: Consistency, at point: PastPoint? = nil,
+        _ target: ClientQuestion.Target, _ method: UInt32, _ consistency: Consistency, _ mode: QueryMode? = nil,
+        at point: PastPoint? = nil,
         within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
     ) throws -> PendingReply {
         try Task.checkCancellation()
@@ -255,7 +268,8 @@ final class ClientChannel: ClientCalling {
         }
         let isQuery = kind == .query
         let question = ClientQuestion(
-            target: target, isQuery: isQuery, way: isQuery ? consistency.way : .local, point: point, method: method,
+            target: target, isQuery: isQuery, way: isQuery ? consistency.way : .local, mode: mode, point: point,
+            method: method,
             arguments: try encode(arguments))
         let reply = PendingReply(onCancel: isQuery ? .ends : .leavesUnknown)
         let call = call(.ask(question), reply, in: session, deadline: Self.deadline(timeout))
@@ -265,7 +279,8 @@ final class ClientChannel: ClientCalling {
     }
 
     private func encode(_ arguments: (inout CallArguments) throws -> Void) throws -> [UInt8] {
-        try withUnsafeTemporaryAllocation(byteCount: 256, alignment: 8) { scratch in
+        try CallInterception.checkAbsence()
+        return try withUnsafeTemporaryAllocation(byteCount: 256, alignment: 8) { scratch in
             var call = CallArguments(lent: scratch)
             try call.addAll(arguments, within: core.orders.valueLimit.withLock { $0 })
             return call.bytes

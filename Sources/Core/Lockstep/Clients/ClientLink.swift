@@ -35,6 +35,8 @@ package final class ClientLink: SocketLink {
     private var usedAt = lockstep_monotonic_ns()
     /// The calls that the member has not answered, by number.
     private(set) var calls: [UInt64: ClientCall] = [:]
+    /// The unanswered queries that wait for news, by number. There may be thousands, so no turn of the loop goes through them.
+    private var waitingQueries: [UInt64: ClientCall] = [:]
     /// The sessions that have ended, and whose watches the member still keeps.
     var endedWatches: [SessionKey] = []
 
@@ -71,23 +73,26 @@ package final class ClientLink: SocketLink {
 
     /// Records a call that is about to be sent.
     func begin(_ call: ClientCall) {
-        calls[call.number] = call
+        if call.isWaitingQuery { waitingQueries[call.number] = call } else { calls[call.number] = call }
         usedAt = lockstep_monotonic_ns()
         call.sentAt = usedAt
         call.answers = []
-        noteAsked(at: usedAt)
+        if !call.isWaitingQuery { noteAsked(at: usedAt) }
     }
 
     func end(_ number: UInt64) -> ClientCall? {
-        guard let call = calls.removeValue(forKey: number) else { return nil }
+        guard let call = calls.removeValue(forKey: number) else { return waitingQueries.removeValue(forKey: number) }
         lastRoundTrip = connection.heardAt - call.sentAt
         return call
     }
 
     /// Removes the unanswered calls, or some of them, and returns them in their order.
     func takeCalls(where isTaken: (ClientCall) -> Bool = { _ in true }) -> [ClientCall] {
-        let taken = calls.values.filter(isTaken).sorted { $0.number < $1.number }
-        for call in taken { calls[call.number] = nil }
+        let taken = [calls.values, waitingQueries.values].joined().filter(isTaken).sorted { $0.number < $1.number }
+        for call in taken {
+            calls[call.number] = nil
+            waitingQueries[call.number] = nil
+        }
         return taken
     }
 
@@ -97,7 +102,7 @@ package final class ClientLink: SocketLink {
     }
 
     /// True if no request was sent since `time`, and none is unanswered.
-    func isIdle(since time: Int64) -> Bool { isReady && calls.isEmpty && usedAt < time }
+    func isIdle(since time: Int64) -> Bool { isReady && calls.isEmpty && waitingQueries.isEmpty && usedAt < time }
 
     // MARK: - Whether the member is there
 

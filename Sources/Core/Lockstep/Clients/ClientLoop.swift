@@ -150,7 +150,9 @@ package final class ClientLoop: SocketLoop {
             call.mayHaveRun = true
             fail(call, ClientOrders.closed)
         }
-        for call in waiting { fail(call, ClientOrders.closed) }
+        for call in waiting + links.flatMap({ $0.takeCalls(where: \.isWaitingQuery) }) {
+            fail(call, ClientOrders.closed)
+        }
         waiting = []
         for session in sessions where session.failure == nil {
             add(ClientCall(.close, PendingReply(), in: session, deadline: now().deadline(after: timeout)))
@@ -729,7 +731,8 @@ extension ClientCall {
     /// True if a member can answer the call without a majority.
     fileprivate var isLocal: Bool { question?.way == .local && question?.target != .all }
 
-    fileprivate var isQuery: Bool { question?.isQuery == true }
+    /// True for a query of the actor, which may crash the member that runs it.
+    fileprivate var isQuery: Bool { question?.isQuery == true && !isWaitingQuery }
 
     /// True if the call may change something, so that it matters whether it has run.
     fileprivate var changesSomething: Bool { isUpdate || question?.isQuery == false }
@@ -762,7 +765,8 @@ extension ClientCall {
             // Leave time to report which members have not answered.
             let asksAll = question.target == .all
             let bytes = MemberCallBytes(
-                group: session.group, view: 0, way: question.way, patience: asksAll ? timeout / 4 * 3 : timeout,
+                group: session.group, view: 0, way: question.way, mode: question.mode,
+                patience: asksAll ? timeout / 4 * 3 : timeout,
                 payload: call.bytes)
             return asksAll ? .all(bytes) : question.point.map { .past(bytes, $0) } ?? .query(bytes)
         case .watch, .keep, .close:

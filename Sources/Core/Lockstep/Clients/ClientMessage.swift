@@ -105,7 +105,8 @@ package enum ClientRequest: Hashable, Sendable, Codable {
         switch self {
         case .update(_, let id, let patience, _, let baggage, _):
             id.isPossible && patience >= 0 && baggage.count <= ClientLimit.baggageBytesMax
-        case .query(let call), .all(let call), .past(let call, _): call.isValid
+        case .query(let call): call.isValid
+        case .all(let call), .past(let call, _): call.isValid && call.mode == nil
         case .outcome(_, let call):
             if case .member(let message) = call.origin { UInt16(exactly: message.rank) != nil } else { true }
         case .schema, .open, .watch, .keep, .close: true
@@ -114,6 +115,9 @@ package enum ClientRequest: Hashable, Sendable, Codable {
 
     /// True if a member answers the request from its own replica, whatever the other members do.
     package var isLocal: Bool { if case .query(let call) = self { call.way == .local } else { false } }
+
+    /// True for a query that the replica may keep until it has news.
+    var isWaitingQuery: Bool { if case .query(let call) = self { call.mode == .waiting } else { false } }
 
     /// The session in whose order the request runs; nil if it may pass other requests.
     var orderedSession: SessionKey? {

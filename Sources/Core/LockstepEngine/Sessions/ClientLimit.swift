@@ -17,6 +17,8 @@ package enum ClientLimit {
     package static let baggageBytesMax = 4096
     /// The limit of unanswered requests on one connection; clients keep below it.
     package static let requestsMax = 256
+    /// The limit of the queries of one connection that wait for news, and so of the keys that a client watches through one member.
+    package static let waitingQueriesMax = 1 << 16
     /// The limit of sessions through which one connection watches groups.
     package static let watchesMax = 1024
     /// The limit of a member's simultaneous clients.

@@ -198,6 +198,24 @@ public final class TestCluster: Sendable {
         return group
     }
 
+    /// Runs a program's own code for hosting on all running nodes, and on each node that starts later.
+    ///
+    /// ```swift
+    /// let travel = try await cluster.setUp("travel") { node in try await Travel(on: node) }
+    /// ```
+    ///
+    /// - Parameters:
+    ///   - name: A name for this code, which no group of the cluster's other methods has.
+    ///   - host: Hosts actors or workflows on a node, and returns their handles.
+    /// - Throws: ``TestClusterError`` during a partition, or the error of `host`.
+    public func setUp<Handles: Sendable>(_ name: GroupID, _ host: @escaping @Sendable (Node) async throws -> Handles)
+        async throws -> TestGroup<Handles>
+    {
+        let group = TestGroup<Handles>(.init(id: name, placement: .everyone, options: usualOptions))
+        try await add(TestHosting(group, host))
+        return group
+    }
+
     package var usualOptions: GroupOptions { GroupOptions(durability: isDurable ? .everyMember : .inMemory) }
 
     package func add(_ hosting: TestHosting) async throws {
@@ -236,6 +254,17 @@ public final class TestCluster: Sendable {
             try await upgrade(name, from: group, to: TestHosting(upgraded, perform, make))
             try await afterEach(name, upgraded)
         }
+        return upgraded
+    }
+
+    /// Restarts one node after the other with other code in place of the code of ``setUp(_:_:)``, and returns the new handles.
+    ///
+    /// - Throws: As the upgrade of one actor.
+    public func upgrade<Former, Handles: Sendable>(
+        _ group: TestGroup<Former>, settingUp host: @escaping @Sendable (Node) async throws -> Handles
+    ) async throws -> TestGroup<Handles> {
+        let upgraded = TestGroup<Handles>(group.settings)
+        for name in hostNames { try await upgrade(name, from: group, to: TestHosting(upgraded, host)) }
         return upgraded
     }
 

@@ -39,6 +39,12 @@ package struct TestHosting: Sendable {
         self.openShards = openShards
     }
 
+    init<Handles>(_ group: TestGroup<Handles>, _ setUp: @escaping @Sendable (Node) async throws -> Handles) {
+        id = group.settings.id
+        host = { node in group.note(try await setUp(node), on: node.configuration.name) }
+        openShards = { _ in }
+    }
+
     init<Replica: ReplicatedActor>(
         _ group: TestGroup<Replica.Handle>,
         _ perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void,

@@ -27,12 +27,8 @@ extension KeyedActor {
         return running.key
     }
 
-    /// The cursor after this actor's last published change. A query that returns it with the state lets a watcher continue from there.
-    ///
-    /// ```swift
-    /// @Query distributed func snapshot() -> Snapshot { Snapshot(moves: moves, cursor: changeCursor) }
-    /// ```
-    public var changeCursor: ChangeCursor {
+    /// The cursor after this actor's last published change.
+    package var changeCursor: ChangeCursor {
         guard let key = lockstepActors.runningKey, let shard = lockstepActors.shard else {
             preconditionFailure("`changeCursor` may be used only while an update or a query runs")
         }

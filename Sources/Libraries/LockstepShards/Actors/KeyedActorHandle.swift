@@ -19,6 +19,20 @@ extension KeyedActorHandle {
         get throws { try Replica.resolve(id: ActorID(shards.id, key: actorKey), using: shards.actorSystem) }
     }
 
+    /// Returns the result of a query, and exactly the changes that this result lacks.
+    ///
+    /// ```swift
+    /// let (total, changes) = try await carts[id].watch { try await $0.total() }
+    /// ```
+    ///
+    /// - Parameter query: Awaits one query of the handle that it gets.
+    /// - Throws: The error of the query, or `invalid` if the closure does anything else with actors.
+    public nonisolated(nonsending) func watch<Value>(_ query: nonisolated(nonsending) (Self) async throws -> Value)
+        async throws -> (snapshot: Value, changes: KeyChanges<Replica>)
+    {
+        try await shards.watch(actorKey) { try await query(self) }
+    }
+
     /// The changes that the actor publishes after this property was read.
     public nonisolated(nonsending) var changes: KeyChanges<Replica> {
         get async throws { try await shards.changes(of: actorKey) }

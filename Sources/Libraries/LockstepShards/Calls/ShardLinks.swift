@@ -35,7 +35,6 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
     }
 
     let actorSystem: LockstepSystem
-    let watchers = ChangeWatchers()
     let referenceScope: ReferenceScope
     private let openShard: Open
     private let map: ShardMap.Handle

@@ -16,13 +16,26 @@ extension ActorID {
 extension Shards {
     /// The actor system of this node or client, with which references are resolved.
     public var actorSystem: LockstepSystem { groups.actorSystem }
+
+    /// The scope in which results are decoded.
+    package var referenceScope: ReferenceScope { groups.referenceScope }
+
+    /// Finds the shards that a node hosts. Code that the shards keep uses this, because a handle would keep the shards alive.
+    package init(_ name: GroupID, hostedBy system: LockstepSystem) async throws {
+        guard let route = try await system.route(to: name, as: Replica.self) as? ShardRoute<Replica> else {
+            throw LockstepError(
+                .groupNotHosted,
+                "This node does not host the shards of \"\(name)\". Wait until `node.host` has returned.")
+        }
+        self = route.shards
+    }
 }
 
 /// A sharded actor, as references call it.
 final class ShardRoute<Replica: ReplicatedActor>: ReferenceRoute {
     let schema: ActorSchema
     let referenceMethods = ReferenceMethods()
-    private let shards: Shards<Replica>
+    fileprivate let shards: Shards<Replica>
 
     init(_ shards: Shards<Replica>, _ schema: ActorSchema) {
         self.shards = shards

@@ -116,13 +116,20 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     public nonisolated(nonsending) func update<Result: Codable & Sendable>(
         _ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> Result {
-        try await router.begin(keys, method, by: coarseDeadline(after: timeout), isAwaited: true, arguments).value()
+        if let interceptor = CallInterception.current {
+            return try await intercept(keys, EncodedCall(method, arguments), by: interceptor)
+        }
+        return try await router.begin(keys, method, by: coarseDeadline(after: timeout), isAwaited: true, arguments)
+            .value()
     }
 
     /// Runs an update that has no result.
     public nonisolated(nonsending) func update(
         _ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws {
+        if let interceptor = CallInterception.current {
+            return try await interceptWithoutResult(keys, EncodedCall(method, arguments), by: interceptor)
+        }
         try await router.begin(keys, method, by: coarseDeadline(after: timeout), isAwaited: true, arguments).value(
             as: Void.self)
     }
@@ -139,6 +146,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     nonisolated(nonsending) func submit(
         _ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> PendingReply {
+        try CallInterception.checkAbsence()
         // A task that only begins calls never suspends, and would keep its thread from other tasks.
         if CallerTurn.isOver(lookingOneIn: 32) { await Task.yield() }
         return try await router.begin(keys, method, by: coarseDeadline(after: timeout), arguments)
@@ -149,18 +157,34 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     public nonisolated(nonsending) func query<Result: Codable & Sendable>(
         _ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> Result {
-        try await query(keys, method, arguments) { try await $0.query(method, arguments) }
+        if let interceptor = CallInterception.current {
+            return try await intercept(keys, EncodedCall(method, arguments), by: interceptor)
+        }
+        return try await query(keys, method, arguments) { try await $0.query(method, arguments) }
     }
 
     /// Runs a query that has no result but may throw.
     public nonisolated(nonsending) func query(
         _ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws {
+        if let interceptor = CallInterception.current {
+            return try await interceptWithoutResult(keys, EncodedCall(method, arguments), by: interceptor)
+        }
         try await query(keys, method, arguments) { try await $0.query(method, arguments) as Void }
     }
 
+    /// Runs a query of the shard that has some keys, and returns its encoded answer.
+    nonisolated(nonsending) func ask(_ call: EncodedCall, about keys: NamedKeys, mode: QueryMode?) async throws
+        -> [UInt8]
+    {
+        guard let mode else { return try await query(keys, call.method) { $0.add(encodedBytes: call.arguments) } }
+        return try await query(keys, call.method, { $0.add(encodedBytes: call.arguments) }, mode: mode) {
+            try WireReader.value(in: await $0.query(call, mode))
+        }
+    }
+
     private nonisolated(nonsending) func query<Result: Sendable>(
-        _ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void,
+        _ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void, mode: QueryMode? = nil,
         ask: nonisolated(nonsending) (Group<Replica>) async throws -> Result
     ) async throws -> Result {
         try keys.check()
@@ -173,7 +197,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
             do {
                 return try await groups.withGroup(shard) { group in
                     let group = limited(group, by: deadline)
-                    guard let reply = try await group.reply(toQuery: method, arguments) else {
+                    guard mode == nil, let reply = try await group.reply(toQuery: method, arguments) else {
                         return try await ask(group)
                     }
                     return try await reply.portableValue(in: groups.referenceScope)
@@ -214,6 +238,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     public nonisolated(nonsending) func updateAll<Result: Sendable>(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> [Result] {
+        try CallInterception.checkAbsence()
         var list = CallList()
         list.append(try EncodedCall(method, arguments))
         let deadline = now().deadline(after: timeout)
@@ -235,6 +260,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     nonisolated(nonsending) func queryAll<Result: Sendable>(_ call: EncodedCall, in slots: Range<Int>) async throws
         -> [Result]
     {
+        try CallInterception.checkAbsence()
         let start = now()
         let deadline = now().deadline(after: timeout)
         let summary = try await groups.withControl(within: timeout) { try await $0.summary() }
@@ -267,6 +293,33 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
             }
             try await pause(since: start)
         }
+    }
+
+    private func intercept<Result: Codable & Sendable>(
+        _ keys: NamedKeys, _ call: EncodedCall, by interceptor: any CallInterceptor
+    ) async throws -> Result {
+        try await intercepted(keys, call).result(from: interceptor) { call in
+            try await query(keys, call.method) { $0.add(encodedBytes: call.arguments) }
+        }
+    }
+
+    private func interceptWithoutResult(_ keys: NamedKeys, _ call: EncodedCall, by interceptor: any CallInterceptor)
+        async throws
+    {
+        try await intercepted(keys, call).run(by: interceptor) { call in
+            try await query(keys, call.method) { $0.add(encodedBytes: call.arguments) }
+        }
+    }
+
+    private func intercepted(_ keys: NamedKeys, _ call: EncodedCall) throws -> InterceptedCall {
+        try keys.check()
+        var intercepted = InterceptedCall(
+            of: id, Replica.cachedSchema, type: Replica.self, call, in: groups.referenceScope)
+        intercepted.keys = keys.inOrder
+        intercepted.receiver = {
+            id.shard(try await router.owner(of: keys.firstSlot, by: now().deadline(after: timeout)))
+        }
+        return intercepted
     }
 
     /// Returns the results of `body` for all inputs, in their order. It throws only when all have ended.

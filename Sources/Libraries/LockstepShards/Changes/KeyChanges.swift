@@ -24,6 +24,8 @@ public struct KeyChanges<Replica: ReplicatedActor>: AsyncSequence, Sendable {
     public struct Iterator: AsyncIteratorProtocol, Sendable {
         /// The pause before a shard that does not answer is asked again.
         private static var retryPause: Duration { .milliseconds(50) }
+        /// The time limit of a query that waits for changes. A replica uses half of it.
+        private static var waitTimeout: Duration { .seconds(20) }
 
         fileprivate let source: KeyChanges
         /// The cursor after the fetched changes.
@@ -49,23 +51,23 @@ public struct KeyChanges<Replica: ReplicatedActor>: AsyncSequence, Sendable {
                 cursor = answer.cursor
                 fetched = answer.changes[...]
                 if answer.hasLagged { return .lagged(cursor: ChangeCursor(ofKey: cursor)) }
-                if fetched.isEmpty { try await waitForNews(after: answer) }
             }
         }
 
-        private nonisolated(nonsending) func waitForNews(after answer: ChangeQuery.Answer) async throws {
-            let groups = source.shards.groups
-            try await groups.watchers.wait(for: source.owner, after: answer) { sequence in
-                try await groups.withGroup(answer.shard) {
-                    try await Replica.Handle($0).reading(.local).group.ask(.news, sequence)
-                }
-            }
-        }
-
+        /// Returns the key's next changes. The replica keeps the query until there are some, and answers without any after some seconds.
         private nonisolated(nonsending) func fetch() async throws -> ChangeQuery.Answer {
+            try CallInterception.checkAbsence()
+            let question = ChangeQuery(owner: source.owner, after: cursor)
+            do {
+                return try await source.shards.within(Self.waitTimeout).answer(question, mode: .waiting)
+            } catch is LockstepError {
+                // One replica has failed or refused. An ordinary query finds another replica, or the reason why there is none.
+            }
             while true {
                 do {
-                    return try await source.shards.answer(ChangeQuery(owner: source.owner, after: cursor))
+                    let answer = try await source.shards.answer(question)
+                    if answer.changes.isEmpty { try await sleep(for: Self.retryPause) }
+                    return answer
                 } catch let error as LockstepError where error.isTransient && !source.shards.groups.hasLeft {
                     try await sleep(for: Self.retryPause)
                 }
@@ -79,7 +81,7 @@ extension Shards {
     ///
     /// - Parameters:
     ///   - key: The key that is watched.
-    ///   - cursor: The cursor of an earlier change of the same key, from any member or client, or ``KeyedActor/changeCursor``.
+    ///   - cursor: The cursor of an earlier change of the same key, from any member or client.
     /// - Throws: `invalid` for the cursor of a group, such as `.end(of: version)`. A key's changes are not numbered by versions.
     public nonisolated(nonsending) func changes(of key: some ShardKey, after cursor: ChangeCursor? = nil) async throws
         -> KeyChanges<Replica>
@@ -88,7 +90,7 @@ extension Shards {
         if let cursor, cursor != ChangeCursor(ofKey: cursor.version) {
             throw LockstepError(
                 .invalid,
-                "The cursor \(cursor) is not that of a key. Use the cursor of one of the key's changes, or let a query return `changeCursor`."
+                "The cursor \(cursor) is not that of a key. Use the cursor of one of the key's changes, or begin with `watch`."
             )
         }
         let start =
@@ -96,13 +98,26 @@ extension Shards {
         return KeyChanges(shards: self, owner: owner, encodedKey: try WireWriter.bytes(of: key), start: start)
     }
 
-    fileprivate nonisolated(nonsending) func answer(_ question: ChangeQuery) async throws -> ChangeQuery.Answer {
+    fileprivate nonisolated(nonsending) func answer(_ question: ChangeQuery, mode: QueryMode? = nil) async throws
+        -> ChangeQuery.Answer
+    {
         let call = try ShardMethod.changes.call(question)
         // A replica that is behind the watcher's cursor would report a gap.
-        let bytes: [UInt8] = try await reading(.linearizable).query(NamedKeys([question.owner]), call.method) {
-            $0.add(encodedBytes: call.arguments)
+        return try WireReader.value(
+            in: await reading(.linearizable).ask(call, about: NamedKeys([question.owner]), mode: mode))
+    }
+
+    /// Returns the result of the query that `body` makes, and the changes of a key that this result lacks.
+    nonisolated(nonsending) func watch<Value>(
+        _ key: some ShardKey, _ body: nonisolated(nonsending) () async throws -> Value
+    ) async throws -> (snapshot: Value, changes: KeyChanges<Replica>) {
+        let owner = try key.digest
+        let snapshot = SnapshotQuery(of: id, key: owner) { query in
+            let call = try ShardMethod.snapshot.call(KeySnapshotQuery(call: query.call, owner: owner))
+            return try await reading(.linearizable).ask(call, about: NamedKeys(query.keys), mode: nil)
         }
-        return try WireReader.value(in: bytes)
+        let (value, cursor) = try await snapshot.run(body)
+        return (value, try await changes(of: key, after: cursor))
     }
 }
 

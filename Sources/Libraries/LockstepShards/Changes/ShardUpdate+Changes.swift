@@ -12,19 +12,14 @@ struct ChangeQuery: Codable, Sendable {
         var hasLagged = false
         /// The cursor for the next query.
         var cursor: UInt64
-        let shard: Int
-        /// The shard's last sequence number, after which the watcher waits for news.
-        let sequence: UInt64
     }
 }
 
-/// The answer to ``ShardMethod/news``: the keys that have got changes after a sequence number.
+/// The argument of ``ShardMethod/snapshot``: a query, and the key whose cursor is wanted with its result.
 @Wire
-struct ChangeNews: Codable, Sendable {
-    /// The key of each change, in order and up to ``sequence``. The list lacks the changes that the shard no longer keeps.
-    let owners: [UInt64]
-    let sequence: UInt64
-    let pointers: SlotLayout
+struct KeySnapshotQuery: Codable, Sendable {
+    let call: EncodedCall
+    let owner: UInt64
 }
 
 extension ShardUpdate {
@@ -45,10 +40,16 @@ extension ShardUpdate {
             item: KeyItem(owner: owner, number: number), previous: previous ?? 0, actorKey: actorKey,
             bytes: Unhashed(change))
         guard let loan = shard.borrowed.firstIndex(where: { $0.keys.contains(owner) }) else {
-            return shard.work.changes.append(kept)
+            return keep(kept)
         }
         if injectedBug == .changesStay { return }
         if shard.borrowed[loan].changes?.append(kept) == nil { shard.borrowed[loan].changes = [kept] }
+    }
+
+    /// Adds a change to this shard's log, and wakes the watchers of its key.
+    func keep(_ change: KeptChange) {
+        shard.work.changes.append(change)
+        system.waiters?.wake(change.item.owner)
     }
 
     /// Forgets the last numbers of a few keys that have neither entries nor kept changes.
@@ -78,7 +79,7 @@ extension ShardUpdate {
         let log = shard.work.changes
         let last = log.last[KeyItem(owner: query.owner, number: 0)]
         let present = log.cursor(of: query.owner, at: system.context.now)
-        var answer = ChangeQuery.Answer(cursor: query.after ?? present, shard: index, sequence: log.counters.sequence)
+        var answer = ChangeQuery.Answer(cursor: query.after ?? present)
         let range = KeyItem(owner: query.owner, number: answer.cursor)...KeyItem(owner: query.owner, number: .max)
         var bytes = 0
         for (item, change) in log.kept[range].prefix(Self.changesPerAnswer) where item.number > answer.cursor {
@@ -93,14 +94,16 @@ extension ShardUpdate {
             let isPossible = log.hasForgottenNothing(after: answer.cursor) && answer.cursor <= present
             answer.hasLagged = last == nil ? !isPossible : answer.cursor != last
             answer.cursor = present
+            if !answer.hasLagged { system.awaitedKey = query.owner }
         }
         return answer
     }
 
-    func news(after sequence: UInt64) -> ChangeNews {
-        let log = shard.work.changes
-        let later = log.journal[log.journal.index(above: sequence)...]
-        return ChangeNews(
-            owners: later.map(\.value.owner), sequence: log.counters.sequence, pointers: shard.state.pointers)
+    /// Runs a query by key, and adds the cursor of one key to its result.
+    func answer(_ query: KeySnapshotQuery) throws -> QuerySnapshot {
+        guard shard.keyedQueries.contains(query.call.method) else { throw LockstepError.notQuery }
+        let result = try runCall(query.call).value
+        let cursor = shard.work.changes.cursor(of: query.owner, at: system.context.now)
+        return QuerySnapshot(result: result, cursor: ChangeCursor(ofKey: cursor))
     }
 }

@@ -269,8 +269,8 @@ enum ShardMethod: String, CaseIterable {
     case settle = "lockstep.settle(_:)"
     /// Answers a ``ChangeQuery``.
     case changes = "lockstep.changes(_:)"
-    /// Returns the ``ChangeNews`` after a sequence number.
-    case news = "lockstep.news(_:)"
+    /// Answers a ``KeySnapshotQuery``.
+    case snapshot = "lockstep.snapshot(_:)"
     /// Returns the keys of the actors that a ``SlotQuery`` sees.
     case actorKeys = "lockstep.actorKeys(_:)"
     /// Returns the number of the actors that a ``SlotQuery`` sees.
@@ -291,7 +291,7 @@ enum ShardMethod: String, CaseIterable {
     var number: UInt32 { Self.numbers.first { $0.method == self }?.number ?? 0 }
 
     var isQuery: Bool {
-        [.outcomes, .ask, .readStep, .checkMove, .changes, .news, .actorKeys, .actorCount, .page].contains(self)
+        [.outcomes, .ask, .readStep, .checkMove, .changes, .snapshot, .actorKeys, .actorCount, .page].contains(self)
     }
 
     /// True if the method may be the call of a ``SlotQuery`` or an ``OrderedQuery``.

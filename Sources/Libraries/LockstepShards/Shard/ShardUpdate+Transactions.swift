@@ -255,7 +255,7 @@ extension ShardUpdate {
             return
         }
         visit(KeyedMapVisit(.remove, keys: loan.keys, adding: loan.entries.value))
-        for change in loan.changes ?? [] { shard.work.changes.append(change) }
+        for change in loan.changes ?? [] { keep(change) }
         shard.state.holds[slot]?.isLent = false
         released.append(slot)
     }

@@ -81,7 +81,7 @@ struct ShardUpdate {
         case .fire: try begin(WireReader.value(in: argument) as Firing)
         case .settle: try begin(WireReader.value(in: argument) as Settlement)
         case .changes: return try WireWriter.bytes(of: answer(WireReader.value(in: argument) as ChangeQuery))
-        case .news: return try WireWriter.bytes(of: news(after: WireReader.value(in: argument)))
+        case .snapshot: return try WireWriter.bytes(of: answer(WireReader.value(in: argument) as KeySnapshotQuery))
         case .actorKeys: return try shard.actors?.encodedKeys()
         case .actorCount: return try WireWriter.bytes(of: visit(KeyedMapVisit(.count)).total)
         case .page: return try shard.actors?.encodedRows(for: WireReader.value(in: argument))
@@ -105,6 +105,7 @@ struct ShardUpdate {
     func receive(_ message: ShardMessage) throws {
         if case .begin(let layout, let time) = message.content, message.epoch > shard.state.epoch {
             shard.work.changes.counters.epochStart = UInt64(clamping: time.nanoseconds)
+            system.waiters?.wake(0...UInt64.max)
             return try begin(message.epoch, layout)
         }
         // The map's `begin` precedes its other messages, unless this shard comes from an older backup.

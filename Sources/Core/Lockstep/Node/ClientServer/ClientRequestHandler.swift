@@ -113,7 +113,7 @@ package struct ClientRequestHandler: Sendable {
         if let refusal = channel.queue.refusal { throw refusal }
         let view = registry.view
         let call = MemberCall(
-            caller: view.me.incarnation, group: bytes.group, view: view.number, way: bytes.way,
+            caller: view.me.incarnation, group: bytes.group, view: view.number, way: bytes.way, mode: bytes.mode,
             deadline: now().deadline(after: bytes.patience), payload: bytes.payload
         ) { answer in
             switch answer {

@@ -70,7 +70,10 @@ package final class ClientGuest: SocketLink {
     var grant: Grant? { connection.handshake.grant }
     var hasGivenOrder = false
     var backup: ClientAuthority.Backup?
+    /// The number of unanswered requests, without the ``waitingQueries``.
     var unanswered = 0
+    /// The numbers of the unanswered queries that may wait for news. A node that leaves does not wait for them.
+    var waitingQueries: Set<UInt64> = []
     /// The size of the client's largest recent result.
     var usualResultBytes = 0
     /// The function with which any thread answers this client; nil before the first request.

@@ -199,7 +199,15 @@ package final class ClientServerLoop: SocketLoop {
                 "The query did not run: the member has no memory for further large results. Ask for fewer of them at once."
             return send(.refusal(number, because: LockstepError(.notExecuted, reason)), on: guest)
         }
-        guest.unanswered += 1
+        if !request.isWaitingQuery {
+            guest.unanswered += 1
+        } else if guest.waitingQueries.count >= ClientLimit.waitingQueriesMax
+            || !guest.waitingQueries.insert(number).inserted
+        {
+            let reason =
+                "The client watches \(guest.waitingQueries.count) keys through this member, which is the limit. Watch fewer keys."
+            return send(.refusal(number, because: LockstepError(.tooManyClients, reason)), on: guest)
+        }
         do {
             // Looked up first, so that a client has queues only for groups that exist.
             let channel = try handler.registry.channel(to: request.group)
@@ -245,7 +253,7 @@ package final class ClientServerLoop: SocketLoop {
     /// Sends the short answer to a client's only request. Returns false, and does nothing, for any other message.
     private func replyAlone(_ message: ClientMessage, to number: UInt64) -> Bool {
         guard case .answer(_, let answer) = message, answer.outcome.byteCount <= Self.directBytesMax, drained == nil,
-            let guest = sockets[number], guest.unanswered == 1, guest.connection.waitingBytes == 0
+            let guest = sockets[number], guest.unanswered <= 1, guest.connection.waitingBytes == 0
         else { return false }
         reply(message, to: guest)
         return true
@@ -347,12 +355,14 @@ package final class ClientServerLoop: SocketLoop {
     }
 
     private func reply(_ message: ClientMessage, to guest: ClientGuest) {
+        var hasWaited = false
         switch message {
         case .said(let number, let rank, let node, let outcome):
             // A request to all members stays open after one member's answer.
             return tell(.said(number, rank: rank, node, outcome.limited(to: valueLimit)), to: guest)
         case .answer(let number, let answer):
             guest.longRequests.remove(number)
+            hasWaited = guest.waitingQueries.remove(number) != nil
             guest.usualResultBytes = max(answer.outcome.byteCount, guest.usualResultBytes * 7 / 8)
             // The result of an update cannot be asked for again, so it never closes the connection. Further updates are refused instead.
             if answer.version > 0 {
@@ -362,11 +372,12 @@ package final class ClientServerLoop: SocketLoop {
             tell(limited(answer, to: number, for: guest), to: guest)
         case .refusal(let number, _, _):
             guest.longRequests.remove(number)
+            hasWaited = guest.waitingQueries.remove(number) != nil
             tell(message, to: guest)
         case .orderAnswer, .backupReply: tell(message, to: guest)
         default: preconditionFailure("a reply must answer a request")
         }
-        guest.unanswered -= 1
+        if !hasWaited { guest.unanswered -= 1 }
     }
 
     /// Returns the message for an answer. A client asks again for a query's result that finds no room behind its other results.

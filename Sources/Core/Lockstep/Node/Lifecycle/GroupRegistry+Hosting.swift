@@ -212,7 +212,7 @@ extension GroupRegistry {
     ) throws -> Replica {
         let group = queue.group
         let system = LockstepSystem(
-            self, hosting: group, on: queue.poller, in: thread, publishingTo: queue.changes,
+            self, hosting: group, on: queue.poller, in: thread, publishingTo: queue,
             referencing: schema.local.references)
         let replica = try make(system)
         guard replica.actorSystem === system, system.hasHosted else { throw Self.madeElsewhere(group) }

@@ -41,7 +41,13 @@ public struct EffectFailure: Sendable, Hashable, Codable, CustomStringConvertibl
     /// The identifier of the call or effect that failed, or of a timer that was skipped with its canary.
     public let id: EffectID
     /// The error's description, cut to 512 bytes.
-    public let reason: String
+    public var reason: String {
+        switch outcome {
+        case .result, .redirected: "The call has no result."
+        case .threw(_, let message): message
+        case .failed(let code, let message): LockstepError.Code(code) == .methodThrew ? message : "\(code): \(message)"
+        }
+    }
 
     /// The error that the called method threw, if its type is `Codable`; otherwise nil.
     ///
@@ -50,19 +56,14 @@ public struct EffectFailure: Sendable, Hashable, Codable, CustomStringConvertibl
     ///     if case PaymentError.declined? = failure.error { release(order: orders[failure.id]) }
     /// }
     /// ```
-    public var error: (any Error)? { thrown?.value }
-    private let thrown: ThrownError?
+    public var error: (any Error)? { if case .threw(let thrown, _) = outcome { thrown.value } else { nil } }
+    package let outcome: EncodedOutcome
 
     /// Returns nil unless the outcome is a failure.
     init?(_ id: EffectID, _ outcome: EncodedOutcome) {
         switch outcome {
         case .result, .redirected: return nil
-        case .threw(let error, let message):
-            reason = message
-            thrown = error
-        case .failed(let code, let message):
-            reason = LockstepError.Code(code) == .methodThrew ? message : "\(code): \(message)"
-            thrown = nil
+        case .threw, .failed: self.outcome = outcome
         }
         self.id = id
     }
@@ -76,7 +77,7 @@ public struct EffectFailure: Sendable, Hashable, Codable, CustomStringConvertibl
 public struct EffectResult: Sendable {
     /// The identifier that the call returned when an update left it.
     public let id: EffectID
-    let bytes: [UInt8]
+    package let bytes: [UInt8]
 
     /// Returns the result of the called method.
     ///
@@ -92,6 +93,9 @@ extension EncodedOutcome {
         let message = String(decoding: reason.utf8.prefix(512), as: UTF8.self)
         self = thrown.map { .threw($0, message: message) } ?? .failed(code: code.description, message: message)
     }
+
+    /// Creates the outcome of code that has thrown an error.
+    package init(thrown error: any Error) { self.init(ofDeferred: EncodedAnswer(failure: error)) }
 
     /// Creates the outcome of a call that is not answered by the replica that its caller has asked.
     init(ofDeferred answer: EncodedAnswer) {

@@ -158,6 +158,24 @@ extension Group {
     }
 }
 
+extension ReplicatedHandle {
+    /// Returns the result of a query, and exactly the changes that this result lacks.
+    ///
+    /// ```swift
+    /// let (highest, changes) = try await auction.watch { try await $0.highestBid() }
+    /// ```
+    ///
+    /// - Parameter query: Awaits one query of the handle that it gets.
+    /// - Throws: The error of the query, or `invalid` if the closure does anything else with actors.
+    public nonisolated(nonsending) func watch<Value>(_ query: nonisolated(nonsending) (Self) async throws -> Value)
+        async throws -> (snapshot: Value, changes: Changes<Replica>)
+    {
+        let snapshot = SnapshotQuery(of: group.id, key: nil) { [group] in try await group.query($0.call, .snapshot) }
+        let (value, cursor) = try await snapshot.run { try await query(self) }
+        return (value, group.changes(after: cursor))
+    }
+}
+
 extension ClientCalling {
     fileprivate func feedOfNextSession(after error: LockstepError, pause: Duration) async throws -> ChangeFeed {
         guard renews else { throw error }

@@ -40,6 +40,11 @@ package protocol ClientCalling: AnyObject, Sendable {
         _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> [UInt8]
 
+    /// Runs a watcher's query at any member, and returns the encoded result.
+    nonisolated(nonsending) func ask(
+        _ call: EncodedCall, _ mode: QueryMode, _ consistency: Consistency, within timeout: Int64
+    ) async throws -> [UInt8]
+
     /// Runs a query at a member, as of a point in the group's history, and returns the encoded result.
     nonisolated(nonsending) func ask(
         _ method: UInt32, at point: PastPoint, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void

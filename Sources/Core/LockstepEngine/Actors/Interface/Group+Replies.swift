@@ -26,6 +26,15 @@ extension Group {
     }
 }
 
+extension Group {
+    /// Runs a watcher's query, and returns its encoded result.
+    package nonisolated(nonsending) func query(_ call: EncodedCall, _ mode: QueryMode) async throws -> [UInt8] {
+        if case .client(let client) = way { return try await client.ask(call, mode, consistency, within: timeout) }
+        let answer = try await channel.ask(call, mode, consistency, within: timeout)
+        return try referenceScope.run { try EncodedOutcome(answer).value }
+    }
+}
+
 extension CallChannel {
     /// The executor of the group's poller.
     package var executor: any TaskExecutor { registry.pollers.executor(of: queue.poller) }

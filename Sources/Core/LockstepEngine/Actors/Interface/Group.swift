@@ -161,7 +161,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> Result {
         if let reply = try await trySend(method, isAwaited: true, arguments)?.reply() { return try await reply.value() }
-        return try await updateAsClient(method, arguments)
+        return try await updateIndirectly(method, arguments)
     }
 
     /// Runs an update without a result.
@@ -172,7 +172,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         if let reply = try await trySend(method, isAwaited: true, arguments)?.reply() {
             return try await reply.value(as: Void.self)
         }
-        try await updateAsClient(method, arguments)
+        try await updateIndirectly(method, arguments)
     }
 
     /// Sends an update and returns as soon as it has its place among this node's updates: many may be in flight.
@@ -208,26 +208,28 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         return channel.queue
     }
 
-    /// Sends an update of a member if its ring has room; nil if this is a client.
+    /// Sends an update of a member if its ring has room; nil if this is a client, or if the task has an interceptor.
     @usableFromInline
     func trySend(
         _ method: UInt32, isAwaited: Bool, _ arguments: (inout CallArguments) throws -> Void
     ) throws -> SendAttempt? {
-        guard case .member(let channel) = way else { return nil }
+        guard case .member(let channel) = way, CallInterception.current == nil else { return nil }
         return try channel.trySend(method, isAwaited: isAwaited, within: timeout, arguments)
     }
 
     @usableFromInline
-    nonisolated(nonsending) func updateAsClient<Result: Codable & Sendable>(
+    nonisolated(nonsending) func updateIndirectly<Result: Codable & Sendable>(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> Result {
-        try referenceScope.value(in: try await way.client.run(method, within: timeout, arguments))
+        if CallInterception.current != nil { return try await intercept(EncodedCall(method, arguments)) }
+        return try referenceScope.value(in: try await way.client.run(method, within: timeout, arguments))
     }
 
     @usableFromInline
-    nonisolated(nonsending) func updateAsClient(
+    nonisolated(nonsending) func updateIndirectly(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws {
+        if CallInterception.current != nil { return try await interceptWithoutResult(EncodedCall(method, arguments)) }
         _ = try await way.client.run(method, within: timeout, arguments)
     }
 
@@ -235,7 +237,8 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     nonisolated(nonsending) func beginAsClient<Result: Codable & Sendable>(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> Call<Result> {
-        Call(try await way.client.begin(method, within: timeout, arguments)) { [referenceScope] in
+        try CallInterception.checkAbsence()
+        return Call(try await way.client.begin(method, within: timeout, arguments)) { [referenceScope] in
             try referenceScope.value(in: $0)
         }
     }
@@ -244,13 +247,15 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     nonisolated(nonsending) func beginAsClient(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> Call<Void> {
-        Call(try await way.client.begin(method, within: timeout, arguments)) { _ in }
+        try CallInterception.checkAbsence()
+        return Call(try await way.client.begin(method, within: timeout, arguments)) { _ in }
     }
 
     /// Runs a query on this node's replica, or on a client's member, with the handle's ``consistency``.
     public nonisolated(nonsending) func query<Result: Codable & Sendable>(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> Result {
+        if CallInterception.current != nil { return try await intercept(EncodedCall(method, arguments)) }
         switch way {
         case .member(let channel):
             let channel = channel.current
@@ -270,6 +275,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     public nonisolated(nonsending) func query(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws {
+        if CallInterception.current != nil { return try await interceptWithoutResult(EncodedCall(method, arguments)) }
         switch way {
         case .member(let channel):
             let channel = channel.current
@@ -282,6 +288,33 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
             let channel = try present.channel
             return try await channel.answer(try channel.query(method, .local, within: timeout, arguments), at: point)
         }
+    }
+}
+
+extension Group {
+    /// Passes an update or a query to the task's interceptor.
+    private func intercept<Result: Codable & Sendable>(_ call: EncodedCall) async throws -> Result {
+        let (intercepted, interceptor) = try interception(of: call)
+        return try await intercepted.result(from: interceptor) { call in
+            try await query(call.method) { $0.add(encodedBytes: call.arguments) }
+        }
+    }
+
+    private func interceptWithoutResult(_ call: EncodedCall) async throws {
+        let (intercepted, interceptor) = try interception(of: call)
+        try await intercepted.run(by: interceptor) { call in
+            try await query(call.method) { $0.add(encodedBytes: call.arguments) }
+        }
+    }
+
+    private func interception(of call: EncodedCall) throws -> (InterceptedCall, any CallInterceptor) {
+        guard let interceptor = CallInterception.current else {
+            preconditionFailure("an intercepted call must have an interceptor")
+        }
+        if case .past = way { throw interceptor.refusal }
+        return (
+            InterceptedCall(of: id, Replica.cachedSchema, type: Replica.self, call, in: referenceScope), interceptor
+        )
     }
 }
 

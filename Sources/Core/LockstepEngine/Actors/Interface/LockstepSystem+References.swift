@@ -58,6 +58,14 @@ extension LockstepSystem {
     }
 }
 
+extension LockstepSystem {
+    /// Returns the route to an actor that this system's node hosts.
+    package func route(to name: GroupID, as type: any Sendable.Type) async throws -> any ReferenceRoute {
+        guard let directory = directory() else { throw LockstepError.hasLeft }
+        return try await directory.route(to: name, as: type)
+    }
+}
+
 extension LockstepSystem: ReferenceSystem {
     package static func make(weakOwner: (any AnyObject & Sendable)?) -> LockstepSystem {
         let directory = weakOwner as? any ReferenceDirectory

@@ -40,6 +40,8 @@ public final class LockstepSystem: DistributedActorSystem {
     nonisolated(unsafe) var database: (any StateDatabase)?
     /// The feed to which the replica publishes; nil for a system without one.
     private let changes: ChangeFeed?
+    /// The callers that wait for the replica's state; nil for a system without such callers.
+    package let waiters: StateWaiters?
     /// The group whose replica is being made with this system, until it is made.
     private let hosting: Mutex<GroupID?>
     /// False for the system of a node, with which references are resolved.
@@ -66,6 +68,7 @@ public final class LockstepSystem: DistributedActorSystem {
         weak var keyFinder: (any KeyFinder)?
         var passedKeys: PendingKeys?
         var wasContextRead = false
+        var awaitedKey: UInt64?
         var lastChanges = ChangeFeed.LastChanges()
         var phase = Phase.outside
         var origin = CallOrigin.task
@@ -97,14 +100,15 @@ public final class LockstepSystem: DistributedActorSystem {
     package init(
         _ registry: GroupRegistry, hosting: GroupID? = nil, on poller: Poller? = nil,
         in dedicatedThread: DedicatedThread? = nil,
-        publishingTo changes: ChangeFeed? = nil, referencing referencedTypes: [Any.Type] = []
+        publishingTo queue: SendQueue? = nil, referencing referencedTypes: [Any.Type] = []
     ) {
         let references = registry.references
         directory = { references }
         self.referencedTypes = referencedTypes
         referenceScope = referencedTypes.isEmpty ? nil : references.scope
         self.registry = registry
-        self.changes = changes
+        changes = queue?.changes
+        waiters = queue?.waiters
         self.poller = poller ?? registry.pollers.first
         self.dedicatedThread = dedicatedThread
         self.hosting = Mutex(hosting)
@@ -124,6 +128,7 @@ public final class LockstepSystem: DistributedActorSystem {
         poller = nil
         dedicatedThread = nil
         changes = nil
+        waiters = nil
         hosting = Mutex(nil)
         isOfReplica = false
         group = GroupID("")
@@ -197,6 +202,12 @@ public final class LockstepSystem: DistributedActorSystem {
     package internal(set) var passedKeys: PendingKeys? {
         get { running.value.passedKeys }
         set { running.value.passedKeys = newValue }
+    }
+
+    /// The key for which the running query has found no news: see ``QueryMode/waiting``.
+    package var awaitedKey: UInt64? {
+        get { running.value.awaitedKey }
+        set { running.value.awaitedKey = newValue }
     }
 
     /// True if ``context`` was read since this was last set to false.

@@ -17,7 +17,7 @@ public struct Outlet: Sendable {
         self.init(system, group, actorType: _typeName(Target.self, qualified: false))
     }
 
-    init(_ system: LockstepSystem, _ group: GroupID, actorType: String) {
+    package init(_ system: LockstepSystem, _ group: GroupID, actorType: String?) {
         destination = .group(system, Outbox.Target(group: group, type: actorType), isOfRuntime: false)
     }
 

@@ -129,17 +129,53 @@ final class ReplicaReads<Actor: ReplicatedActor>: QueryRunner, LeasedReadRunner 
             }
             watch.noteRunning(header.method)
             watch.beginTiming()
-            let answer = answer(header, payload, from: place ?? system.place, kind, on: actor)
-            queue.hidden.add {
-                call.reply(.answered(answer))
-            } fail: {
-                call.reply(.answered(.failure($0)))
+            system.awaitedKey = nil
+            var answer = answer(header, payload, from: place ?? system.place, kind, on: actor)
+            if call.mode == .snapshot, case .success(let result) = answer {
+                answer = EncodedAnswer { try $0.write(QuerySnapshot(result: result, cursor: system.presentCursor)) }
+            }
+            if call.mode == .waiting, kind == .query, let key = system.awaitedKey {
+                park(
+                    call, EncodedCall(method: header.method, arguments: Array(header.arguments(in: payload))),
+                    until: key, otherwise: answer)
+            } else {
+                Self.give(answer, to: call, queue.hidden)
             }
             instance.reportIfSlow(header.method)
             // A direct method may have made a waiter's condition true.
             if kind == .direct { instance.noteChange(on: actor) }
         }
     }
+
+    private static func give(_ answer: EncodedAnswer, to call: MemberCall, _ hidden: HiddenAnswers) {
+        hidden.add {
+            call.reply(.answered(answer))
+        } fail: {
+            call.reply(.answered(.failure($0)))
+        }
+    }
+
+    /// Runs a query again when its key has news. If the wait ends for another reason, the caller gets the query's first answer.
+    private func park(_ call: MemberCall, _ query: EncodedCall, until key: UInt64, otherwise first: EncodedAnswer) {
+        let waiter = StateWaiter { actor, reply in
+            guard let actor = actor as? Actor else { preconditionFailure("a waiter must look at its own replica") }
+            reply.succeed(actor.inIsolation { $0.run(query) }.answer)
+        }
+        let timeout = min(.nanoseconds((call.deadline - now()) / 2), Self.waitMax)
+        guard let alarm = queue.waiters.park(waiter, until: key, within: timeout) else {
+            return call.refuse("The replica has ended, or too many watchers wait for it. Ask another member.")
+        }
+        waiter.reply.whenAnswered { [reply = waiter.reply, hidden = queue.hidden] in
+            alarm.cancel()
+            // An error only says that the wait has ended without news.
+            if let answer: EncodedAnswer = try? reply.outcome() { return call.reply(.answered(answer)) }
+            // The thread that ends a wait may hold locks that the reply needs.
+            Task { Self.give(first, to: call, hidden) }
+        }
+    }
+
+    /// The longest wait of a query for news. The replica does not learn that a watcher has gone.
+    private static var waitMax: Duration { .seconds(10) }
 
     private func answer(
         _ header: CallHeader, _ payload: UnsafeRawBufferPointer, from place: Int, _ kind: ActorSchema.Method.Kind,
@@ -258,7 +294,8 @@ final class ReplicaReads<Actor: ReplicatedActor>: QueryRunner, LeasedReadRunner 
             if attempt(payload, query.content, outcome) { query.reply.answer(like: outcome) }
         case .asked(let call):
             let trial = MemberCall(
-                caller: call.caller, group: call.group, view: call.view, way: call.way, deadline: call.deadline,
+                caller: call.caller, group: call.group, view: call.view, way: call.way, mode: call.mode,
+                deadline: call.deadline,
                 payload: call.payload, reply: { outcome.succeed($0) })
             // The outcome is never an error, because a `MemberReply` has its own failures.
             guard attempt(call.payload, .asked(trial), PendingReply()), let reply: MemberReply = try? outcome.outcome()

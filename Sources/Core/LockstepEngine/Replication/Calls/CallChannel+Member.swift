@@ -12,13 +12,34 @@ extension CallChannel {
         guard let target = present.replicas.first(where: { $0.incarnation == member.incarnation }) else {
             throw MemberCalls.notMember(member, group)
         }
+        return try await ask(target, in: present.view, number, consistency, nil, by: deadline, arguments)
+    }
+
+    /// Runs a watcher's query at this node's replica, or at any replica if this node has none.
+    nonisolated(nonsending) func ask(
+        _ call: EncodedCall, _ mode: QueryMode, _ consistency: Consistency, within timeout: Int64
+    ) async throws -> EncodedAnswer {
+        let view = registry.view
+        let replicas = members
+        let own = replicas.first { $0.incarnation == view.me.incarnation }
+        let target = own ?? replicas[Int(randomNumber() % UInt64(replicas.count))]
+        return try await ask(target, in: view.number, call.method, consistency, mode, by: deadline(within: timeout)) {
+            $0.add(encodedBytes: call.arguments)
+        }
+    }
+
+    private nonisolated(nonsending) func ask(
+        _ target: ClusterView.Member, in view: UInt64, _ number: UInt32, _ consistency: Consistency, _ mode: QueryMode?,
+        by deadline: Int64,
+        _ arguments: (inout CallArguments) throws -> Void
+    ) async throws -> EncodedAnswer {
         try queue.unavailableMethods.check(number)
         let isQuery = method(number)?.isQuery == true
         let calls = memberCalls
         var call = CallArguments()
         try encode(number, as: .askedQuery, question: calls.nextQuestion(), arguments, into: &call)
         let bytes = MemberCallBytes(
-            group: group, view: present.view, way: isQuery ? consistency.way : .local,
+            group: group, view: view, way: isQuery ? consistency.way : .local, mode: mode,
             patience: max(0, deadline - now()), payload: call.bytes)
         return try await calls.make(
             MemberCalls.OutgoingCall(member: target, bytes: bytes, isQuery: isQuery, deadline: deadline))

@@ -226,6 +226,7 @@ package final class CallChannel: Sendable {
 
     /// Lets a waiter check the state, and returns after its first check.
     func look(_ waiter: StateWaiter, _ consistency: Consistency, deadline: Int64) async throws {
+        try CallInterception.checkAbsence()
         let reply = PendingReply(onCancel: .ends)
         queue.ask(OutgoingQuery(content: .wait(waiter), way: consistency.way, deadline: deadline, reply: reply))
         try await queue.outcome(of: reply, as: Void.self)
@@ -235,6 +236,7 @@ package final class CallChannel: Sendable {
         _ method: UInt32, as kind: CallHeader.Kind = .call, question: UInt64? = nil,
         _ arguments: (inout CallArguments) throws -> Void, into call: inout CallArguments
     ) throws {
+        try CallInterception.checkAbsence()
         call.begin(method, as: kind, question: question, baggage: CallBaggage.current(), stamp: clock.nanoseconds)
         try call.addAll(arguments, within: valueLimit)
     }

@@ -9,7 +9,7 @@ import Synchronization
 /// run.
 package final class MemberCalls: Sendable {
     /// With the longest results this fills half of the mesh's buffer for a node that does not read.
-    fileprivate static let onTheirWayMax = 32
+    private static let onTheirWayMax = 32
 
     private let pollers: Pollers
     /// The question counter. It starts at random, so that no node takes the answer to another node's question.
@@ -53,10 +53,16 @@ package final class MemberCalls: Sendable {
     fileprivate struct Way: Hashable {
         let group: GroupID
         let member: UInt64
+        /// The most calls in flight. Waiting queries have a way of their own, so that they hold up no other call.
+        let limit: Int
 
         init(_ call: OutgoingCall) {
             group = call.group
             member = call.member.incarnation
+            limit =
+                if case .call(let call) = call.content, call.mode == .waiting { CallLimit.waitingMax } else {
+                    onTheirWayMax
+                }
         }
     }
 
@@ -254,7 +260,7 @@ package final class MemberCalls: Sendable {
         _ bytes: MemberCallBytes, from node: UInt64, reply: @escaping @Sendable (MemberReply) -> Void
     ) {
         let call = MemberCall(
-            caller: node, group: bytes.group, view: bytes.view, way: bytes.way,
+            caller: node, group: bytes.group, view: bytes.view, way: bytes.way, mode: bytes.mode,
             deadline: coarseDeadline(after: bytes.patience), payload: bytes.payload, reply: reply
         )
         if !pollers.poller(of: call.group).run({ $0.serve(call) }) { call.refuse(LockstepError.hasLeft.message) }
@@ -367,7 +373,7 @@ extension MemberCalls.State {
     fileprivate mutating func takeNext(
         _ way: MemberCalls.Way
     ) -> (MemberCalls.OutgoingCall, question: UInt64, any MeshPort)? {
-        guard let mesh, var traffic = ways[way], traffic.onTheirWay < MemberCalls.onTheirWayMax,
+        guard let mesh, var traffic = ways[way], traffic.onTheirWay < way.limit,
             let question = traffic.waiting.popFirst(), let call = open[question]?.call
         else { return nil }
         traffic.onTheirWay += 1

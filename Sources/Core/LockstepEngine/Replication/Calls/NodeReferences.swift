@@ -47,10 +47,20 @@ package final class NodeReferences: ReferenceDirectory {
 extension CallChannel: ReferenceRoute {
     package nonisolated(nonsending) func result<Value: Codable & Sendable>(of call: ReferenceCall) async throws -> Value
     {
-        try await outcome(of: call)
+        guard let interceptor = CallInterception.current else { return try await outcome(of: call) }
+        return try await intercepted(call).result(from: interceptor) { _ in try await self.outcome(of: call) }
     }
 
-    package nonisolated(nonsending) func run(_ call: ReferenceCall) async throws { try await outcome(of: call) as Void }
+    package nonisolated(nonsending) func run(_ call: ReferenceCall) async throws {
+        guard let interceptor = CallInterception.current else { return try await outcome(of: call) as Void }
+        try await intercepted(call).run(by: interceptor) { _ in try await self.outcome(of: call) as Void }
+    }
+
+    private func intercepted(_ call: ReferenceCall) throws -> InterceptedCall {
+        InterceptedCall(
+            of: group, schema, type: actorType, try EncodedCall(call.number) { try call.encode(into: &$0) },
+            in: registry.references.scope)
+    }
 
     private nonisolated(nonsending) func outcome<Value: Sendable>(of call: ReferenceCall) async throws -> Value {
         if call.method.isQuery {

@@ -1,5 +1,27 @@
 import LockstepProtocol
 
+/// A way to answer a query that watchers need.
+@Wire
+package enum QueryMode: UInt8, Sendable, Codable {
+    /// If the query has no news, the replica answers when there are some, or after half of the query's time. Such a query does not count
+    /// against the limits of the calls in flight.
+    case waiting
+    /// The answer is a ``QuerySnapshot``.
+    case snapshot
+}
+
+/// The encoded result of a query, with the cursor after the last change that the query has seen.
+@Wire
+package struct QuerySnapshot: Codable, Sendable {
+    package let result: [UInt8]
+    package let cursor: ChangeCursor
+
+    package init(result: [UInt8], cursor: ChangeCursor) {
+        self.result = result
+        self.cursor = cursor
+    }
+}
+
 /// A call to one member, as it reaches that member.
 package struct MemberCall: Sendable {
     /// The incarnation of the member that calls.
@@ -9,6 +31,8 @@ package struct MemberCall: Sendable {
     package let view: UInt64
     /// The consistency of a query. A direct method sees the state as it is.
     package let way: QueryWay
+    /// Nil for an ordinary call.
+    let mode: QueryMode?
     /// The time at which the caller stops waiting, on the monotonic clock.
     package let deadline: Int64
     /// The encoded call: a ``CallHeader`` of a kind that asks for an answer, and the arguments.
@@ -17,13 +41,15 @@ package struct MemberCall: Sendable {
     let reply: @Sendable (MemberReply) -> Void
 
     package init(
-        caller: UInt64, group: GroupID, view: UInt64, way: QueryWay, deadline: Int64, payload: [UInt8],
+        caller: UInt64, group: GroupID, view: UInt64, way: QueryWay, mode: QueryMode?, deadline: Int64,
+        payload: [UInt8],
         reply: @escaping @Sendable (MemberReply) -> Void
     ) {
         self.caller = caller
         self.group = group
         self.view = view
         self.way = way
+        self.mode = mode
         self.deadline = deadline
         self.payload = payload
         self.reply = reply
@@ -58,15 +84,19 @@ package struct MemberCallBytes: Hashable, Sendable, Codable {
     /// The number of the caller's view.
     package let view: UInt64
     package let way: QueryWay
+    /// Nil for an ordinary call.
+    package let mode: QueryMode?
     /// The caller's timeout, in nanoseconds. The name of the field is part of the message.
     package let patience: Int64
     /// The call in the format of ``CallHeader``, with the number of the question.
     package let payload: [UInt8]
 
-    package init(group: GroupID, view: UInt64, way: QueryWay, patience: Int64, payload: [UInt8]) {
+    package init(group: GroupID, view: UInt64, way: QueryWay, mode: QueryMode? = nil, patience: Int64, payload: [UInt8])
+    {
         self.group = group
         self.view = view
         self.way = way
+        self.mode = mode
         self.patience = patience
         self.payload = payload
     }

@@ -336,7 +336,9 @@ extension GroupEngine.Active {
 
     /// Besides callers and watchers, a sender may wait for this member's deliveries, because they free its ring.
     private mutating func notePatience(hasCallers: Bool, _ queue: SendQueue) {
-        let hasReaders = !own.unordered.isEmpty || !queue.waiters.isEmpty || queue.changes.hasWaitingReaders
+        let hasReaders =
+            !own.unordered.isEmpty || !queue.waiters.isEmpty || queue.waiters.hasParked
+            || queue.changes.hasWaitingReaders
         let isPatient = patience?.noteTurn(isAwaited: hasCallers || hasReaders || core.owesRelease)
         core.setPatient(isPatient == true)
     }

@@ -29,6 +29,7 @@ extension SendQueue {
             return (queries, state.takeUnsent(), Swift.exchange(&state.carryover, with: Carryover()).callers)
         }
         for query in queries { refuse(query, because: error) }
+        waiters.dismissParked()
         for reply in unsent { reply.fail(error) }
         for waiting in dropped {
             guard case .queries(let queries) = waiting else {

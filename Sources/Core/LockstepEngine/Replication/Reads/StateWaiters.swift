@@ -27,12 +27,17 @@ package final class StateWaiters: Sendable {
     private let hasAny = Atomic<Bool>(false)
     /// True if answers are held back until ``show()``.
     private let isHeld = Atomic<Bool>(false)
+    private let hasAnyParked = Atomic<Bool>(false)
     private let state = Mutex(State())
 
-    package var count: Int { state.withLock { $0.waiters.count } }
+    package var count: Int { state.withLock { $0.waiters.count + $0.parkedCount } }
 
     private struct State {
         var waiters: [StateWaiter] = []
+        /// The waiters that no update looks at until their key has news, by that key and by their numbers.
+        var parked: [UInt64: [Int: StateWaiter]] = [:]
+        var parkedCount = 0
+        var parkedEver = 0
         /// The answers that are held back.
         var held = HeldAnswers()
         var failure: LockstepError?
@@ -53,6 +58,65 @@ package final class StateWaiters: Sendable {
             return state.failure
         }
         if let failure { waiter.reply.fail(failure) }
+    }
+
+    /// True if a waiter waits for the news of a key.
+    var hasParked: Bool { hasAnyParked.load(ordering: .relaxed) }
+
+    /// Adds a waiter that costs nothing until its key is woken.
+    ///
+    /// - Returns: The task that fails the waiter's reply after `timeout`; nil if the waiter was not added.
+    func park(_ waiter: StateWaiter, until key: UInt64, within timeout: Duration) -> Task<Void, any Error>? {
+        let number = state.withLock { state -> Int? in
+            guard state.failure == nil, state.parkedCount < CallLimit.waitingMax else { return nil }
+            state.parkedEver += 1
+            state.parkedCount += 1
+            state.parked[key, default: [:]][state.parkedEver] = waiter
+            hasAnyParked.store(true, ordering: .relaxed)
+            return state.parkedEver
+        }
+        guard let number else { return nil }
+        return Task(executorPreference: globalConcurrentExecutor) {
+            try await sleep(for: timeout)
+            self.state.withLock { state in
+                if state.parked[key]?.removeValue(forKey: number) != nil { state.parkedCount -= 1 }
+                if state.parked[key]?.isEmpty == true { state.parked[key] = nil }
+                self.hasAnyParked.store(state.parkedCount > 0, ordering: .relaxed)
+            }
+            waiter.reply.fail(CancellationError())
+        }
+    }
+
+    /// Lets the waiters of a key look at the state after the running update.
+    package func wake(_ key: UInt64) {
+        if hasParked { state.withLock { wake([key], in: &$0) } }
+    }
+
+    /// Lets the waiters of a range of keys look at the state after the running update.
+    package func wake(_ keys: ClosedRange<UInt64>) {
+        if hasParked { state.withLock { wake($0.parked.keys.filter(keys.contains), in: &$0) } }
+    }
+
+    private func wake(_ keys: [UInt64], in state: inout State) {
+        let woken = takeParked(of: keys, in: &state)
+        guard !woken.isEmpty else { return }
+        state.waiters += woken
+        hasAny.store(true, ordering: .relaxed)
+    }
+
+    /// Ends the waits for the news of keys, because this replica may get no news any more.
+    func dismissParked() {
+        for waiter in state.withLock({ takeParked(of: Array($0.parked.keys), in: &$0) }) {
+            waiter.reply.fail(CancellationError())
+        }
+    }
+
+    /// Removes the waiters of some keys, and returns them in the order of their arrival, so that a simulation repeats.
+    private func takeParked(of keys: [UInt64], in state: inout State) -> [StateWaiter] {
+        let taken = keys.compactMap { state.parked.removeValue(forKey: $0) }.joined().sorted { $0.key < $1.key }
+        state.parkedCount -= taken.count
+        hasAnyParked.store(state.parkedCount > 0, ordering: .relaxed)
+        return taken.map(\.value)
     }
 
     /// Checks the waiters' conditions after the replica has changed.
@@ -105,6 +169,7 @@ package final class StateWaiters: Sendable {
         }
         for waiter in waiters { waiter.reply.fail(error) }
         held.fail(error)
+        dismissParked()
         forgetAnswered()
     }
 }

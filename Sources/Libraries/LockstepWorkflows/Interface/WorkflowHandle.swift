@@ -1,0 +1,77 @@
+import LockstepShards
+
+/// One workflow, such as `bookings[id]`. All methods but those that start the workflow throw `noSuchActor` if it does not exist.
+public struct WorkflowHandle<Input: Codable & Sendable, Output: Sendable>: Sendable {
+    let workflow: Workflow<Input, Output>
+    let journal: WorkflowJournal.KeyHandle
+
+    /// Starts the workflow unless it exists. So it is safe to call this method again after an unknown outcome.
+    ///
+    /// - Parameters:
+    ///   - input: The argument of the workflow's code.
+    ///   - timeLimit: The time after which the workflow is cancelled with ``WorkflowError/timeLimitExceeded``; nil for no limit.
+    /// - Throws: `invalid` if the workflow exists with another input, or the errors of an update.
+    public func start(_ input: Input, timeLimit: Duration? = nil) async throws {
+        try await journal.start(WireWriter.bytes(of: input), timeLimit: timeLimit)
+    }
+
+    /// Starts the workflow unless it exists, and returns its result. See ``start(_:timeLimit:)`` and ``result(within:)``.
+    public func run(_ input: Input, timeLimit: Duration? = nil, within timeout: Duration = .seconds(60)) async throws
+        -> Output
+    {
+        try await start(input, timeLimit: timeLimit)
+        return try await result(within: timeout)
+    }
+
+    /// Waits until the workflow has ended, and returns its result.
+    ///
+    /// - Throws: The workflow's error, with its type if that is `Codable` and not private; a ``WorkflowError``; or `timedOut` after `timeout`,
+    ///   while the workflow continues.
+    public func result(within timeout: Duration = .seconds(60)) async throws -> Output {
+        guard let outcome = try await value(within: timeout, of: waitForOutcome) else {
+            throw LockstepError(
+                .timedOut,
+                "The workflow \"\(journal.actorKey)\" has not ended within \(timeout), and continues. Wait longer, or look at its status."
+            )
+        }
+        return try journal.shards.referenceScope.run { try workflow.decode(outcome.value) }
+    }
+
+    private func waitForOutcome() async throws -> EncodedOutcome {
+        while true {
+            do {
+                let (outcome, changes) = try await journal.watch { try await $0.result() }
+                if let outcome { return outcome }
+                for try await news in changes {
+                    if case .change(.ended(let outcome), _) = news { return outcome }
+                    guard case .change(.stepEnded, _) = news else { break }
+                }
+            } catch let error as LockstepError where error.isTransient {
+                try await sleep(for: .milliseconds(50))
+            }
+        }
+    }
+
+    /// The present state of the workflow.
+    public var status: WorkflowStatus {
+        get async throws { try await journal.status() }
+    }
+
+    /// Sends a signal. The workflow keeps up to 1,024 signals that it has not received yet, in their order.
+    ///
+    /// - Throws: `invalid` if the workflow has ended, `overloaded` at that limit, or the errors of an update.
+    public func send<Value>(_ signal: Signal<Value>, _ value: Value) async throws {
+        try await journal.send(WireWriter.bytes(of: value), as: signal.name)
+    }
+
+    /// Asks the workflow to fail with ``WorkflowError/cancelled``, and to undo its steps. It does nothing to a workflow that has ended.
+    ///
+    /// A sleep, a wait for a signal and a wait for a retry end at once. A call or an attempt that has begun runs to its end.
+    public func cancel() async throws { try await journal.interrupt(with: .cancelled) }
+
+    /// Lets a paused workflow continue. It does nothing in any other phase.
+    public func resume() async throws { try await journal.resume() }
+
+    /// Forgets the workflow, and frees its ID. **A workflow that has not ended stops without undoing its steps.**
+    public func remove() async throws { try await journal.remove() }
+}

@@ -1,0 +1,117 @@
+import LockstepShards
+
+/// The position of one run of a workflow's code in its journal.
+struct Replay {
+    /// The reason why a run adds no further step.
+    enum Stop {
+        /// The workflow waits, or another runner has it.
+        case suspended
+        /// The code cannot continue from the journal.
+        case paused(reason: String)
+        /// The journal could not be reached, so the effect has to run again.
+        case failed(any Error)
+    }
+
+    /// The way in which a step gets its outcome.
+    enum Turn {
+        case recorded(EncodedOutcome)
+        /// The step is at the end of the journal, and some attempts at it may have failed.
+        case new(StepID, index: Int, failures: Int)
+        /// The step throws an error, and leaves no record.
+        case refused(any Error)
+    }
+
+    /// The most steps of a workflow, apart from its undoing. Each run reads all of them.
+    static let stepsMax = 10_000
+
+    private var records: [StepRecord]
+    private var pending: PendingStep?
+    /// The number of steps that this run has passed.
+    private(set) var position = 0
+    /// The step that waits for the journal or for its work.
+    private var running: StepID?
+    private(set) var stop: Stop?
+    /// The number of refused steps.
+    private(set) var refusals = 0
+    var isUndoing = false
+
+    init(_ records: [StepRecord], pending: PendingStep?) {
+        self.records = records
+        self.pending = pending
+    }
+
+    /// The next step in the journal; nil at the journal's end.
+    var expected: StepID? { position < records.count ? records[position].id : pending?.id }
+
+    /// The step that has ended last.
+    var previous: StepID? { position > 0 ? records[position - 1].id : nil }
+
+    mutating func halt(_ reason: Stop) { if stop == nil { stop = reason } }
+
+    mutating func begin(_ step: StepID) -> Turn {
+        var step = step
+        step.isUndo = isUndoing
+        if let running {
+            halt(
+                .paused(
+                    reason:
+                        "The step \(step) has begun while \(running) was running. Await each step before the next step begins."
+                ))
+        }
+        if let error = refusal() {
+            refusals += 1
+            return .refused(error)
+        }
+        if let expected, !accepts(step, inPlaceOf: expected) { return .refused(CancellationError()) }
+        guard position < records.count else {
+            running = step
+            return .new(step, index: position, failures: pending?.failures ?? 0)
+        }
+        position += 1
+        return .recorded(records[position - 1].outcome)
+    }
+
+    /// Ends the running step with the record that the journal has; returns false if that is the record of another step.
+    mutating func end(with record: StepRecord) -> Bool {
+        guard let step = running.take(), accepts(step, inPlaceOf: record.id) else { return false }
+        records.append(record)
+        pending = nil
+        position += 1
+        return true
+    }
+
+    /// Ends the running step and the run.
+    mutating func end(because reason: Stop) {
+        running = nil
+        halt(reason)
+    }
+
+    /// Checks that the code, which has ended, has passed all steps of the journal.
+    mutating func finish() {
+        guard let step = running ?? expected else { return }
+        halt(.paused(reason: "The code has ended without step \(position + 1) of the journal, \(step). \(Self.advice)"))
+    }
+
+    private func refusal() -> (any Error)? {
+        if stop != nil { return CancellationError() }
+        if isUndoing { return nil }
+        if position > 0, let interruption = records[position - 1].interruption { return interruption }
+        guard position >= Self.stepsMax else { return nil }
+        return LockstepError(
+            .invalid,
+            "The workflow has \(Self.stepsMax) steps, which is the limit. Let it start another workflow that continues its work."
+        )
+    }
+
+    private mutating func accepts(_ step: StepID, inPlaceOf recorded: StepID) -> Bool {
+        guard step != recorded else { return true }
+        let other = step.description == recorded.description ? "has another key or other arguments" : "asks for \(step)"
+        halt(
+            .paused(reason: "Step \(position + 1) of the journal is \(recorded), and the code \(other). \(Self.advice)")
+        )
+        return false
+    }
+
+    private static let advice =
+        "Make the code deterministic, or guard a change of it with `steps.patched`. Then resume the workflow."
+}
