@@ -24,7 +24,10 @@ let package = Package(
         ),
         .executableTarget(
             name: "Keys",
-            dependencies: [.product(name: "LockstepShards", package: "lockstep")],
+            dependencies: [
+                .product(name: "LockstepShards", package: "lockstep"),
+                .product(name: "LockstepWorkflows", package: "lockstep"),
+            ],
             swiftSettings: swiftSettings
         ),
         .target(name: "CAllocations"),

@@ -1,7 +1,7 @@
 import Glibc
 import LockstepShards
 
-/// Measures calls by key, references, clients, idle actors, pages, rollbacks and effects, with all nodes in this process.
+/// Measures calls by key, references, clients, idle actors, pages, rollbacks, effects, watches and workflows, with all nodes in this process.
 @main
 enum KeysCommand {
     private static let usage = """
@@ -9,11 +9,15 @@ enum KeysCommand {
                Keys memory-of-actors | memory-of-map [CARTS]
                Keys pages [ACTORS]
                Keys rollback [ENTRIES]
-               Keys effects
+               Keys effects | watches
+               Keys workflows FOLDER
         """
 
     static func main() async throws {
         let arguments = CommandLine.arguments.dropFirst()
+        if arguments.count == 2, arguments.first == "workflows" {
+            return try await withNodes(3, in: arguments.last) { try await measureWorkflows(on: $0) }
+        }
         let count = arguments.dropFirst().first.map { Int($0) ?? 0 }
         if let count, count < 1000 { fail("The number must be at least 1000.\n\(usage)") }
         switch arguments.first {
@@ -26,6 +30,7 @@ enum KeysCommand {
         case "pages": try await withNodes(3) { try await measurePages(actors: count ?? 1_000_000, on: $0) }
         case "rollback": try await withNodes(1) { try await measureRollback(entries: count ?? 1_000_000, on: $0) }
         case "effects": try await withNodes(3) { try await measureEffects(on: $0) }
+        case "watches": try await withNodes(3) { try await measureWatches(on: $0) }
         default: fail(usage)
         }
     }
@@ -36,13 +41,16 @@ enum KeysCommand {
     }
 
     @concurrent
-    private static func withNodes(_ count: Int, _ body: @Sendable ([Node]) async throws -> Void) async throws {
+    private static func withNodes(
+        _ count: Int, in folder: String? = nil, _ body: @Sendable ([Node]) async throws -> Void
+    ) async throws {
         let cluster = "keys-\(UInt64.random(in: 0 ... .max))"
         let key = ClusterKey.secret((0..<32).map { _ in .random(in: 0 ... .max) })
         let joins = (0..<count).map { index in
             Task {
                 var configuration = NodeConfiguration(cluster: cluster, name: "node-\(index)", expecting: count)
                 configuration.key = key
+                configuration.dataDirectory = folder.map { "\($0)/\(cluster)-\(index)" }
                 // The nodes share the cores, and a starved node must not count as failed.
                 configuration.failureTimeout = .seconds(10)
                 return try await Node.join(configuration)

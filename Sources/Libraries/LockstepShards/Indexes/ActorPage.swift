@@ -52,7 +52,7 @@ extension ShardedHandle where Replica: KeyedActor {
         let parts: [[IndexRow<Value>]] = try await shards.askAll(ShardMethod.page.call(query), about: Slot.all)
         let rows = parts.joined().sorted(by: bounds.precedes)
         return ActorPage(
-            rows: try rows.prefix(limit).map { (try WireReader.value(in: $0.key), $0.place.value) },
+            rows: try rows.prefix(limit).map { (try WireReader.value(in: $0.key), $0.value) },
             next: rows.count > limit ? PageCursor(index: index, row: try WireWriter.bytes(of: rows[limit - 1])) : nil)
     }
 }

@@ -70,7 +70,7 @@ struct IndexPlaces<Value: Comparable & Codable & Sendable>: Sendable {
             let place = counts[rank: rank].key
             guard slots.contains(Slot.of(digest: place.digest)) else { continue }
             let ofDigest = try lookup(place.digest).compactMap { key, state in
-                index.place(of: state, place.digest).map { IndexRow(place: $0, key: key) }
+                index.place(of: state, place.digest).map { IndexRow(value: $0.value, digest: $0.digest, key: key) }
             }
             let wanted = ofDigest.filter { $0.place == place && bounds.isAfterCursor($0) }
             rows += wanted.sorted(by: bounds.precedes).prefix(query.limit - rows.count)

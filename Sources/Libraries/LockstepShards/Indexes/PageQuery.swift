@@ -13,9 +13,13 @@ struct PageQuery: Codable, Sendable {
 /// One actor in an index. All shards order their rows alike.
 @Wire
 struct IndexRow<Value: Comparable & Codable & Sendable>: Comparable, Codable, Sendable {
-    let place: IndexPlace<Value>
+    let value: Value
+    /// The position of the key.
+    let digest: UInt64
     /// The encoded key.
     let key: [UInt8]
+
+    var place: IndexPlace<Value> { IndexPlace(value: value, digest: digest) }
 
     static func < (one: Self, other: Self) -> Bool {
         one.place == other.place ? one.key.lexicographicallyPrecedes(other.key) : one.place < other.place

@@ -166,7 +166,7 @@ final class ReplicaReads<Actor: ReplicatedActor>: QueryRunner, LeasedReadRunner 
             return call.refuse("The replica has ended, or too many watchers wait for it. Ask another member.")
         }
         waiter.reply.whenAnswered { [reply = waiter.reply, hidden = queue.hidden] in
-            alarm.cancel()
+            defer { alarm.cancel() }
             // An error only says that the wait has ended without news.
             if let answer: EncodedAnswer = try? reply.outcome() { return call.reply(.answered(answer)) }
             // The thread that ends a wait may hold locks that the reply needs.
