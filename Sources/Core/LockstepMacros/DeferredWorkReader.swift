@@ -74,7 +74,7 @@ extension FunctionCallExprSyntax {
     fileprivate var requestedWork: DeferredWorkReader.Work? {
         guard !arguments.isEmpty else { return nil }
         return switch nameOfOwnMethod?.text {
-        case "after", "at", "every", "timer": .timers
+        case "timer": .timers
         case "call": .calls
         case "perform": .effects
         default: nil

@@ -81,8 +81,8 @@ extension UpdateVisitor {
 
     /// The runtime's methods that only an update may call, each with the numbers of its arguments.
     private static let argumentCounts = [
-        "after": 1...1, "at": 1...1, "call": 1...4, "cancel": 1...1, "cancelTimer": 1...1, "delete": 0...0,
-        "every": 1...1, "perform": 1...2, "publish": 1...2, "timer": 2...2,
+        "call": 1...4, "cancel": 1...1, "cancelTimer": 1...1, "delete": 0...0,
+        "perform": 1...2, "publish": 1...2, "timer": 1...2,
     ]
 
     /// Checks that a query leaves no effect, which only one replica would have.

@@ -38,7 +38,7 @@ distributed actor Shelf {
         _ = renew(Array(keys.lowerBound..<rest.lowerBound), size: size)
         guard !rest.isEmpty else { return }
         if byTimer {
-            after(.zero).renewLater(rest, size: size, byTimer: true)
+            timer(after: .zero).renewLater(rest, size: size, byTimer: true)
         } else {
             call(Shelf.self, "shelf").renewLater(rest, size: size, byTimer: false)
         }

@@ -38,7 +38,7 @@ private distributed actor Brittle {
         versions.append(context.version)
     }
 
-    distributed func failLater() { after(.milliseconds(1)).add(fails: true) }
+    distributed func failLater() { timer(after: .milliseconds(1)).add(fails: true) }
 
     @Query distributed func all() -> [UInt64] { versions }
 }

@@ -281,7 +281,7 @@ distributed actor WakeUpCall {
         self.rings = rings
     }
 
-    distributed func set() { after(.milliseconds(1)).ring() }
+    distributed func set() { timer(after: .milliseconds(1)).ring() }
 
     distributed func tellDiary() { call(Diary.self, "diary").add(rings) }
 

@@ -31,7 +31,7 @@ private enum Picky {
 
         distributed func add(_ number: Natural) { sum += number.value }
 
-        distributed func addLater(_ value: Int) { after(.zero).add(Natural(value)) }
+        distributed func addLater(_ value: Int) { timer(after: .zero).add(Natural(value)) }
 
         @Query distributed func total() -> Int { sum }
     }

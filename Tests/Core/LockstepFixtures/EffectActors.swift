@@ -4,20 +4,19 @@ import Lockstep
 @Replicated
 distributed actor Locks {
     private(set) var holders: [String: String] = [:]
-    private(set) var timers: [String: EffectID] = [:]
     private var expired: [String] = []
     private var times: [Duration] = []
 
     distributed func take(_ lock: String, for holder: String, milliseconds: Int) {
         let now = context.now
-        timers[lock] = after(.milliseconds(milliseconds)).expire(lock, since: now)
+        timer(lock, after: .milliseconds(milliseconds)).expire(lock, since: now)
         holders[lock] = holder
     }
 
     @discardableResult
     distributed func release(_ lock: String) -> Bool {
         holders[lock] = nil
-        return timers.removeValue(forKey: lock).map { cancel($0) } ?? false
+        return cancelTimer(lock)
     }
 
     distributed func expire(_ lock: String, since start: Timestamp) {
@@ -30,16 +29,16 @@ distributed actor Locks {
     distributed func takeMany(_ count: Int, milliseconds: Int) {
         let now = context.now
         for number in (0..<count).reversed() {
-            after(.milliseconds(milliseconds) + .microseconds(number)).expire("\(number)", since: now)
+            timer(after: .milliseconds(milliseconds) + .microseconds(number)).expire("\(number)", since: now)
         }
     }
 
     distributed func chain(_ left: Int) {
         expired.append("\(left)")
-        if left > 0 { after(.zero).chain(left - 1) }
+        if left > 0 { timer(after: .zero).chain(left - 1) }
     }
 
-    distributed func throwLater() { after(.zero).throwNow() }
+    distributed func throwLater() { timer(after: .zero).throwNow() }
 
     distributed func throwNow() throws {
         expired.append("thrown")

@@ -39,7 +39,7 @@ private distributed actor Tenant {
         if credit < 0 { throw Refused() }
     }
 
-    distributed func plan(_ count: Int) { for _ in 0..<count { after(.seconds(600)).pay(0) } }
+    distributed func plan(_ count: Int) { for _ in 0..<count { timer(after: .seconds(600)).pay(0) } }
 
     @Query distributed func renewalCount() -> Int { renewals }
 }
@@ -49,7 +49,6 @@ private distributed actor Mailer {
     typealias Effect = Webhook
 
     private var sent: [EffectID] = []
-    private var ticker: EffectID?
     private var ticks = 0
     private var fails = true
 
@@ -59,14 +58,14 @@ private distributed actor Mailer {
 
     distributed func withdraw(_ number: Int) -> Bool { cancel(sent[number]) }
 
-    distributed func start() { ticker = every(.seconds(60)).tick() }
+    distributed func start() { timer("tick", every: .seconds(60)).tick() }
 
     distributed func repair() { fails = false }
 
     distributed func tick() throws {
         ticks += 1
         if fails { throw Refused() }
-        if ticks == 3, let ticker { cancel(ticker) }
+        if ticks == 3 { cancelTimer("tick") }
     }
 
     @Query distributed func tickCount() -> Int { ticks }

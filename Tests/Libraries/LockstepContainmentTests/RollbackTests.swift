@@ -10,15 +10,13 @@ private distributed actor Desk {
 
     private var seats: [Int] = []
     private var names = ReplicatedMap<Int, String>()
-    private var reminder: EffectID?
     private var reminded: [Int] = []
 
     /// Changes first, and checks last.
     distributed func book(_ seat: Int) throws(Refused) {
         seats.append(seat)
         names[seat] = "guest"
-        if let reminder { cancel(reminder) }
-        reminder = after(.seconds(60)).remind(seat)
+        timer("reminder", after: .seconds(60)).remind(seat)
         call(Desk.self, "copy").remind(seat)
         perform(.mail(seat))
         publish(.booked(seat))
@@ -48,7 +46,7 @@ private distributed actor Table {
     @Keyed(by: "payer", "payee")
     distributed func transfer(from payer: String, to payee: String) {
         cents[payer, default: 0] -= 10
-        after(.zero).add(1, to: payer)
+        timer(after: .zero).add(1, to: payer)
         credit(payee, 9)
         credit("fees", 1)
     }

@@ -51,7 +51,7 @@ private enum Reminding {
         typealias Effect = Int
 
         distributed func sell() {
-            after(.seconds(3600)).remind()
+            timer(after: .seconds(3600)).remind()
             perform(1)
         }
 

@@ -41,7 +41,7 @@ enum FirstShop {
         }
 
         @Keyed(by: "item") distributed func plan(_ item: String) throws {
-            after(.seconds(3600)).receive(100, of: item)
+            timer(after: .seconds(3600)).receive(100, of: item)
             perform(.mail(to: item))
         }
 
@@ -105,7 +105,7 @@ enum SecondShop {
         }
 
         @Keyed(by: "item") distributed func plan(_ item: String) throws {
-            after(.seconds(3600)).receive(100, of: item)
+            timer(after: .seconds(3600)).receive(100, of: item)
             perform(.mail(to: item))
         }
 

@@ -45,7 +45,7 @@ distributed actor Accounts {
 
     @Keyed(by: "account")
     distributed func depositLater(_ amount: Int, to other: String, from account: String) {
-        after(.zero).deposit(amount, to: other)
+        timer(after: .zero).deposit(amount, to: other)
     }
 
     /// Uses a key that the macro cannot see.

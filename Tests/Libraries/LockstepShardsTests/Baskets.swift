@@ -54,7 +54,7 @@ distributed actor Basket: ResultAware {
     distributed func doEverythingAndThrow() throws {
         delete()
         try add(7)
-        after(.zero).add(100)
+        timer(after: .zero).add(100)
         pay(1)
         throw Declined(amount: 0)
     }
@@ -165,7 +165,7 @@ distributed actor Gazette {
 
     private var issues = KeyedMap<Int, Bool>()
 
-    distributed func plan(_ issue: Int) { after(.zero).send(issue) }
+    distributed func plan(_ issue: Int) { timer(after: .zero).send(issue) }
 
     @Keyed(by: "issue")
     distributed func send(_ issue: Int) {
@@ -181,7 +181,7 @@ distributed actor Newsletter {
 
     private var issues = 0
 
-    distributed func plan() { after(.seconds(60)).send() }
+    distributed func plan() { timer(after: .seconds(60)).send() }
 
     distributed func send() {
         for reader in 0..<(issues == 0 ? 16_384 : 1) { perform(reader) }

@@ -26,7 +26,9 @@ distributed actor Theater: ClientAware {
 
     func sessionEnded(_ session: SessionKey) {
         ended.append(session)
-        for seat in taken.removeValue(forKey: session)?.sorted() ?? [] { after(.zero).release(seat, of: session) }
+        for seat in taken.removeValue(forKey: session)?.sorted() ?? [] {
+            timer(after: .zero).release(seat, of: session)
+        }
     }
 
     @Keyed(by: "seats")

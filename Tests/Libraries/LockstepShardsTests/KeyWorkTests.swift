@@ -14,8 +14,7 @@ distributed actor SeatTable {
     @Keyed(by: "seats")
     distributed func hold(_ seats: [String], for seconds: Int) {
         for seat in seats {
-            if let earlier = expiries[seat] { cancel(earlier) }
-            expiries[seat] = after(.seconds(seconds)).free(seat)
+            expiries[seat] = timer(seat, after: .seconds(seconds)).free(seat)
             withOwner(seat) { publish("\(seat) is held") }
         }
         publish("\(seats.count) seats")
@@ -23,7 +22,7 @@ distributed actor SeatTable {
 
     @Keyed(by: "seat") distributed func free(_ seat: String) { expiries[seat] = nil }
 
-    @Keyed(by: "seat") distributed func stop(_ timer: EffectID, naming seat: String) -> Bool { cancel(timer) }
+    @Keyed(by: "seat") distributed func stop(_ name: String, naming seat: String) -> Bool { cancelTimer(name) }
 
     @Keyed(by: "seats")
     distributed func charge(_ amount: Int, for seats: [String]) {
@@ -66,15 +65,13 @@ struct KeyWorkTests {
         }
     }
 
-    @Test("Cancelling the timer of a key that is not named is an error, wherever the key is", arguments: [1, 2])
+    @Test("A method cancels only the timers of the keys that it names, wherever the keys are", arguments: [1, 2])
     func foreignTimer(shards: Int) async throws {
         try await withTestCluster(of: 1) { cluster in
             let table = try await host(on: cluster, shards: shards)
             try await table.hold(["a"], for: 600)
-            let timer = try #require(try await table.expiry(of: "a"))
-            let error = await #expect(throws: LockstepError.self) { try await table.stop(timer, naming: "b") }
-            #expect(error?.code == .keyNotNamed)
-            #expect(try await table.stop(timer, naming: "a"))
+            #expect(try await !table.stop("a", naming: "b"))
+            #expect(try await table.stop("a", naming: "a"))
         }
     }
 

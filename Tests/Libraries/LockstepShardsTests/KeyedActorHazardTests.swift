@@ -20,7 +20,7 @@ distributed actor Payer: ResultAware {
     }
 
     distributed func planGifts(_ count: Int, to other: Int) {
-        for _ in 0..<count { after(.zero).give(to: other) }
+        for _ in 0..<count { timer(after: .zero).give(to: other) }
     }
 
     @Keyed(by: "other")
@@ -43,13 +43,15 @@ distributed actor Offers {
     private var timers = KeyedMap<Int, EffectID>()
 
     @Keyed(by: "seller", "buyer")
-    distributed func offer(_ seller: Int, _ buyer: Int) { timers[seller] = after(.seconds(600)).lapse(seller, buyer) }
+    distributed func offer(_ seller: Int, _ buyer: Int) {
+        timers[seller] = timer("offer", after: .seconds(600)).lapse(seller, buyer)
+    }
 
     @Keyed(by: "seller", "buyer")
     distributed func lapse(_ seller: Int, _ buyer: Int) { timers[seller] = nil }
 
     @Keyed(by: "seller")
-    distributed func withdraw(_ seller: Int) -> Bool { timers[seller].map { cancel($0) } ?? false }
+    distributed func withdraw(_ seller: Int) -> Bool { cancelTimer("offer") }
 }
 
 @Replicated

@@ -23,7 +23,7 @@ private enum Old {
 
         distributed func leave(_ work: PendingWork) {
             switch work {
-            case .timer: after(.seconds(3600)).remind(["ann"])
+            case .timer: timer(after: .seconds(3600)).remind(["ann"])
             case .effect: perform(.mail(to: "ann"))
             case .call: call(Office.self, "office").file(1)
             }

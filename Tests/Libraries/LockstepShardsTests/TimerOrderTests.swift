@@ -10,7 +10,7 @@ distributed actor Escrow {
     /// The timers are due in one wake-up, as timers of any distance are after an outage.
     distributed func plan(_ count: Int) {
         for step in 0..<count {
-            let timer = timer("step \(step)", after: .nanoseconds(step))
+            let timer = self.timer("step \(step)", after: .nanoseconds(step))
             if step.isMultiple(of: 3) { timer.pay(key + 100 + step, as: step) } else { timer.note(step) }
         }
     }

@@ -48,7 +48,7 @@ distributed actor Reminders {
     typealias Effect = Int
 
     @Keyed(by: "account")
-    distributed func remindInAnHour(_ account: Int) { _ = after(.seconds(3600)).remind(account) }
+    distributed func remindInAnHour(_ account: Int) { _ = timer(after: .seconds(3600)).remind(account) }
 
     @Keyed(by: "account")
     distributed func remind(_ account: Int) { _ = perform(account) }

@@ -15,14 +15,14 @@ distributed actor Meter {
         return count
     }
 
-    distributed func add(inSeconds seconds: Int) { after(.seconds(seconds)).add() }
+    distributed func add(inSeconds seconds: Int) { timer(after: .seconds(seconds)).add() }
 
     distributed func addEveryMinute() {
         count += 1
-        after(.seconds(60)).addEveryMinute()
+        timer(after: .seconds(60)).addEveryMinute()
     }
 
-    distributed func relay(inSeconds seconds: Int) { after(.seconds(seconds)).callOther(seconds) }
+    distributed func relay(inSeconds seconds: Int) { timer(after: .seconds(seconds)).callOther(seconds) }
 
     distributed func callOther(_ seconds: Int) {
         call(Meter.self, "other").add(inSeconds: seconds)

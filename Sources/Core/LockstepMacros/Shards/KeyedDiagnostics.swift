@@ -34,7 +34,7 @@ struct KeyedDiagnostics {
             for token in handler.membersUsedWithoutLocalKeys where needingKeys.contains(token.text.withoutBackticks) {
                 report(
                     token,
-                    "'\(handler.fullName)' has no keys, so it cannot use a 'KeyedMap' through '\(token.text)'; call a keyed method with 'after(.zero)'"
+                    "'\(handler.fullName)' has no keys, so it cannot use a 'KeyedMap' through '\(token.text)'; call a keyed method with 'timer(after: .zero)'"
                 )
             }
         }
@@ -103,7 +103,7 @@ struct KeyedDiagnostics {
             } else if Self.handlers.contains(function.fullName) {
                 report(
                     token,
-                    "'\(function.fullName)' has no keys, so it cannot use '\(name)'; call a keyed method with 'after(.zero)'"
+                    "'\(function.fullName)' has no keys, so it cannot use '\(name)'; call a keyed method with 'timer(after: .zero)'"
                 )
             }
         }

@@ -22,14 +22,14 @@ distributed actor KeyedChronicle: SplitChronicle {
     @Keyed(by: "owners")
     distributed func addLater(_ number: UInt64, to keys: [String], from owners: [String], byTimer: Bool) -> EffectID {
         if byTimer {
-            after(.milliseconds(5)).add(number, to: keys)
+            timer("\(number)", after: .milliseconds(5)).add(number, to: keys)
         } else {
             call(KeyedChronicle.self, ShardWorkload.family, shards: 1).add(number, to: keys)
         }
     }
 
     @Keyed(by: "owners")
-    distributed func withdraw(_ timer: EffectID, of owners: [String]) -> Bool { cancel(timer) }
+    distributed func withdraw(_ number: UInt64, of owners: [String]) -> Bool { cancelTimer("\(number)") }
 
     @Keyed(by: "keys") @Query
     distributed func read(_ keys: [String]) -> [[UInt64]] { keys.map { lists[$0] ?? [] } }
@@ -73,14 +73,14 @@ enum SecondRelease {
         distributed func addLater(_ number: UInt64, to keys: [String], from owners: [String], byTimer: Bool) -> EffectID
         {
             if byTimer {
-                after(.milliseconds(5)).add(number, to: keys)
+                timer("\(number)", after: .milliseconds(5)).add(number, to: keys)
             } else {
                 call(KeyedChronicle.self, ShardWorkload.family, shards: 1).add(number, to: keys)
             }
         }
 
         @Keyed(by: "owners")
-        distributed func withdraw(_ timer: EffectID, of owners: [String]) -> Bool { cancel(timer) }
+        distributed func withdraw(_ number: UInt64, of owners: [String]) -> Bool { cancelTimer("\(number)") }
 
         @Keyed(by: "keys") @Query
         distributed func read(_ keys: [String]) -> [[UInt64]] { keys.map { Self.reversed(latestFirst[$0] ?? []) } }
@@ -106,7 +106,7 @@ where Replica.Sharded == Self, Replica.Effect == Never, Replica.Change == UInt64
     nonisolated(nonsending) func beginAdding(_ call: UInt64, to keys: [String]) async throws -> Call<[Int]>
     nonisolated(nonsending) func addLater(_ number: UInt64, to keys: [String], from owners: [String], byTimer: Bool)
         async throws -> EffectID
-    nonisolated(nonsending) func withdraw(_ timer: EffectID, of owners: [String]) async throws -> Bool
+    nonisolated(nonsending) func withdraw(_ number: UInt64, of owners: [String]) async throws -> Bool
     nonisolated(nonsending) func read(_ keys: [String]) async throws -> [[UInt64]]
     nonisolated(nonsending) func keysOfAllShards() async throws -> [[String]]
 }

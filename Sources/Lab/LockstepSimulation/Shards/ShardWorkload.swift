@@ -245,10 +245,10 @@ private final class ShardProgram: Program, @unchecked Sendable {
     /// Sets a timer, and sometimes tries to cancel it. The timer must run unless that succeeds.
     private func setTimer(_ handle: some ChronicleHandle) async throws {
         let owners = someKeys()
-        guard let (number, timer) = try await addLater(to: someKeys(), from: owners, byTimer: true, handle) else {
+        guard let (number, _) = try await addLater(to: someKeys(), from: owners, byTimer: true, handle) else {
             return
         }
-        let isCancelled = world.random.oneIn(2) ? try await handle.withdraw(timer, of: owners) : false
+        let isCancelled = world.random.oneIn(2) ? try await handle.withdraw(number, of: owners) : false
         guard isAlive else { return }
         if isCancelled { try book.noteRefused(number) } else { book.noteAccepted(number) }
         book.count(isCancelled ? "cancelled timers" : "timers")

@@ -39,8 +39,6 @@ distributed actor Coordinator: ViewAware, ClientAware, ChecksBeforeChanging {
     private var endings = Endings()
     /// The key of the queue of each paused item, in the order in which the items are due.
     private var dueItems = ReplicatedSortedMap<DueItem, String>()
-    /// The one timer for all ``dueItems``; nil if there is no such item.
-    private var dueTimer: EffectID?
 
     /// The most due items that one update requeues, because all other updates wait meanwhile.
     private static let resumedMax = 64
@@ -446,7 +444,7 @@ distributed actor Coordinator: ViewAware, ClientAware, ChecksBeforeChanging {
         takeBack(from: (view.change.left + view.change.failed).map { .member($0.incarnation) })
         let silent = view.change.silent.map(\.incarnation)
         guard !silent.isEmpty else { return }
-        after(silent.map { graces[$0] ?? grace }.reduce(.zero, max)).release(silent)
+        timer(after: silent.map { graces[$0] ?? grace }.reduce(.zero, max)).release(silent)
     }
 
     /// A client knows when its session may have ended: see ``Group/timeSinceLeaseExpired``.
@@ -482,11 +480,12 @@ struct ClientTerms: Codable, Sendable {
 
 // The macro does not see the timer in an extension. So the limit of timers refuses no update of a queue, which only replaces one timer.
 extension Coordinator {
-    /// Sets ``dueTimer`` for the first of ``dueItems``.
+    /// Sets the timer for the first of ``dueItems``.
     private func resetDueTimer() {
-        if let timer = dueTimer.take() { cancel(timer) }
-        guard let first = dueItems.first?.key else { return }
-        dueTimer = after(Timestamp(nanoseconds: first.time) - context.now).resumeDueItems()
+        cancelTimer("due")
+        if let first = dueItems.first?.key {
+            timer("due", after: Timestamp(nanoseconds: first.time) - context.now).resumeDueItems()
+        }
     }
 }
 

@@ -45,42 +45,6 @@ extension KeyedActor {
         return reference
     }
 
-    /// Leaves a call of this actor for later, in place of its earlier timer of that name. Only an update may set a timer.
-    ///
-    /// ```swift
-    /// timer("expiry", after: .seconds(1800)).expire()
-    /// ```
-    public func timer(_ name: String, after delay: Duration) -> Deferred {
-        Deferred(Outlet(actorSystem, TimerPlan(due: actorSystem.context.now + max(delay, .zero), name: name)))
-    }
-
-    /// Leaves a call of this actor for a date, in place of its earlier timer of that name. A date in the past is due at once.
-    public func timer(_ name: String, at date: Date) -> Deferred {
-        timer(name, after: Timestamp(date) - actorSystem.context.now)
-    }
-
-    /// Leaves a call of this actor that runs after each interval, in place of its earlier timer of that name.
-    ///
-    /// ```swift
-    /// timer("renewal", every: .seconds(86_400)).renew()
-    /// ```
-    ///
-    /// The timer continues if its method throws, and ends with ``cancelTimer(_:)`` or ``delete()``. Runs that were missed during an
-    /// outage are not made up for.
-    public func timer(_ name: String, every interval: Duration) -> Deferred {
-        Deferred(Outlet(actorSystem, TimerPlan(every: interval, from: actorSystem.context.now, name: name)))
-    }
-
-    /// Cancels the timer with a name; returns false if this actor has no such timer.
-    @discardableResult
-    public func cancelTimer(_ name: String) -> Bool {
-        // The key has been decoded or named, so it has an encoding.
-        guard let owner = try? lockstepActors.runningOwner, let shard = lockstepActors.shard else { return false }
-        let wasPending = shard.cancelTimer(owner.item(ofTimer: name)) { _ in true }
-        if wasPending { actorSystem.noteForComparison(["cancelled timer": name]) }
-        return wasPending
-    }
-
     /// Gives this actor's variables their initial values, cancels its timers, and frees its memory.
     ///
     /// The calls and effects that the actor has left still run. A later change creates the actor again.

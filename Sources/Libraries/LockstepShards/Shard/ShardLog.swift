@@ -35,7 +35,7 @@ final class ShardLog: Sendable {
         error(
             "a write to a KeyedMap was refused",
             because:
-                "keyNotNamed: Code without keys cannot change the key \(key.prefix(Self.quotedKeyLength)). Call a keyed method with `after(.zero)`."
+                "keyNotNamed: Code without keys cannot change the key \(key.prefix(Self.quotedKeyLength)). Call a keyed method with `timer(after: .zero)`."
         )
     }
 }

@@ -19,12 +19,11 @@ extension Shard: EffectOwner {
         case .timer(let call, let plan, let keys):
             // A method without keys works on the state of this shard.
             if keys.isEmpty, owners.actorKey == nil { return nil }
-            var id = system.reserveEffectID()
+            let id = system.reserveEffectID()
             let owner = keys.first(where: owners.keys.contains) ?? owners.keys[0]
-            let item = plan.name.map(owners.item(ofTimer:)) ?? KeyItem(owner: owner, number: id.serial)
+            let item = plan.name.map { owners.item(ofTimer: $0, of: owner) } ?? KeyItem(owner: owner, number: id.serial)
             // A request is refused only if its method is undone.
             if hasActorsByKey || system.isAttempting { try self.work.timers.checkRoom(for: item) }
-            id.keyItem = item
             staged.timers[item] = KeyTimer(
                 due: plan.due.nanoseconds, order: id.order, serial: id.serial,
                 call: EncodedCall(method: call.method, arguments: (owners.actorKey ?? []) + call.arguments),
@@ -80,7 +79,6 @@ extension Shard: EffectOwner {
     }
 
     package func cancel(_ id: EffectID, in system: LockstepSystem) -> Bool? {
-        if let item = id.keyItem { return cancel(timer: id, item) }
         guard let place, let shard = place.family.shardIndex(of: id.group) else { return nil }
         let isOfKeys = shard == place.index ? work.calls.sent[id] != nil : scope.owners != nil
         guard
@@ -95,17 +93,15 @@ extension Shard: EffectOwner {
         return true
     }
 
-    private func cancel(timer: EffectID, _ item: KeyItem) -> Bool {
-        guard let isPermitted = KeyScope.permits(item.owner, name: { "of the timer \(timer)" }) else {
-            log?.noteRefusedWrite(of: "of the timer \(timer)")
-            return false
-        }
-        return isPermitted && cancelTimer(item) { $0.serial == timer.serial }
+    package func cancelTimer(_ name: String) -> Bool {
+        // The keys have been decoded or named, so they have encodings.
+        guard let owners = try? owners else { return false }
+        return owners.keys.count { cancelTimer(owners.item(ofTimer: name, of: $0)) { _ in true } } > 0
     }
 
     /// Cancels a pending timer if it meets a condition, and returns whether it did.
     @discardableResult
-    func cancelTimer(_ item: KeyItem, if isMeant: (KeyTimer) -> Bool) -> Bool {
+    private func cancelTimer(_ item: KeyItem, if isMeant: (KeyTimer) -> Bool) -> Bool {
         guard let timer = staged.timers[item] ?? work.timers.table[item], isMeant(timer) else { return false }
         staged.timers[item] = .some(nil)
         return true

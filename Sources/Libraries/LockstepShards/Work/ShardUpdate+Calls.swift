@@ -22,7 +22,7 @@ extension ShardUpdate {
 
     /// Cancels an external effect of this shard's outbox.
     func withdraw(effect id: EffectID) throws {
-        guard let number = shard.work.calls.sent[id], system.cancel(ofGroup: id) else { return }
+        guard let number = shard.work.calls.sent[id], system.cancel(effect: id) else { return }
         // The followers of an effect that still waits must wait for its predecessors too.
         if shard.work.calls.pending[number]?.awaited == 0 { try release(end(effect: number)) }
     }

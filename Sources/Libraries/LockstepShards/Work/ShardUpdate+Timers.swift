@@ -20,7 +20,7 @@ extension ShardUpdate {
         let planned = shard.work.timers.wakeUp
         if let planned, planned.due <= due { return }
         let id = try system.setTimer(ShardMethod.wake.call(due), due: Timestamp(nanoseconds: due))
-        if let planned { system.cancel(ofGroup: planned.id) }
+        if let planned { system.cancelTimer(planned.id) }
         shard.work.timers.wakeUp = KeyTimers.WakeUp(due: due, id: id)
     }
 

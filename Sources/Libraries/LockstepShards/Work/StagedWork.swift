@@ -35,8 +35,8 @@ struct WorkOwners {
     var sortedKeys: [UInt64] { keys.sorted().withoutRepeats }
 
     /// Returns the name of a named timer in its table. Two keys may share a position, so the key itself is part of the name.
-    func item(ofTimer name: String) -> KeyItem {
-        KeyItem(owner: keys[0], number: FNV1a.hash64((actorKey ?? []) + name.utf8))
+    func item(ofTimer name: String, of owner: UInt64) -> KeyItem {
+        KeyItem(owner: owner, number: FNV1a.hash64((actorKey ?? []) + name.utf8))
     }
 }
 

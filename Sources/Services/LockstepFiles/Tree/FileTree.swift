@@ -558,8 +558,8 @@ package distributed actor FileTree: ClientAware, GaugeReporting, ChecksBeforeCha
 
     private func scheduleSweep(after delay: Duration) {
         // If the group has no room for a timer, the orphans stay listed, and the next orphan tries again.
-        let timer = try? checkingLimits { after(delay).sweep() }
-        isSweepDue = timer != nil
+        let id = try? checkingLimits { timer(after: delay).sweep() }
+        isSweepDue = id != nil
     }
 
     /// Removes some of the orphans whose time is over, and sets a timer for the other orphans.
@@ -584,7 +584,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting, ChecksBeforeCha
         blocks.cut(content, at: 0, blocksMax: TreeLimits.immediateRemovalsMax)
         guard blocks.has(content) else { return }
         do {
-            try checkingLimits { after(.zero).removeBlocks(of: content) }
+            try checkingLimits { timer(after: .zero).removeBlocks(of: content) }
         } catch {
             // The group has no room for a timer, and no later update would find these blocks.
             blocks.cut(content, at: 0)

@@ -437,7 +437,7 @@ distributed actor StoreShard: ResultAware, ChecksBeforeChanging {
                 if local.contains(key.keyPosition) {
                     try noteArrival(of: key)
                 } else {
-                    try checkingLimits { after(.zero).noteArrival(of: key) }
+                    try checkingLimits { timer(after: .zero).noteArrival(of: key) }
                 }
             }
         } catch {

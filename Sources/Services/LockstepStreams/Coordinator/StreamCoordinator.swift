@@ -128,7 +128,7 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting, ChecksBeforeCh
     /// Deletes a topic at once, and leaves its positions to a timer.
     distributed func delete(_ name: String) throws -> Topic {
         guard let topic = topics[name] else { throw StreamError.noSuchStream(name) }
-        try checkingLimits { after(.zero).discard(topic[0]) }
+        try checkingLimits { timer(after: .zero).discard(topic[0]) }
         for (key, _) in actors.consumers(of: topic.number) { actors[key] = nil }
         topics[name] = nil
         partitionCount -= topic.homes.count
@@ -146,7 +146,7 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting, ChecksBeforeCh
             $0.stream == number
         }
         for key in keys { set(nil, for: key) }
-        if keys.count == LogLimits.removalsMax { try checkingLimits { after(.zero).discard(partition) } }
+        if keys.count == LogLimits.removalsMax { try checkingLimits { timer(after: .zero).discard(partition) } }
     }
 
     /// Begins to move a partition to the shard in which it belongs, unless a partition of its topic is moving.

@@ -31,8 +31,8 @@ distributed actor StreamShard: ClientAware, ChecksBeforeChanging {
     @PerShard private var logs = PartitionLogs()
     /// The partitions that are gone, and whose batches a timer removes.
     @PerShard private var discarded = ReplicatedSortedMap<PartitionID, Bool>()
-    /// The timer of each topic's retention.
-    @PerShard private var alarms = ReplicatedSortedMap<Int, Alarm>()
+    /// The time for which the timer of each topic's retention is set, in milliseconds since 1970.
+    @PerShard private var alarms = ReplicatedSortedMap<Int, Int>()
     /// The clients that read each stream. Only these clients receive the stream's changes.
     @PerShard private var followers = ReplicatedSortedMap<Int, [SessionKey]>()
     /// The history of the last update, and the time at which a restore has begun that history.
@@ -75,7 +75,7 @@ distributed actor StreamShard: ClientAware, ChecksBeforeChanging {
     distributed func drop(_ numbers: [Int]) throws {
         for number in numbers {
             for partition in topics.removeValue(forKey: number)?.partitions ?? [] { try remove(partition.id) }
-            if let timer = alarms.removeValue(forKey: number)?.timer { cancel(timer) }
+            if alarms.removeValue(forKey: number) != nil { cancelTimer("trim \(number)") }
             tellReaders(of: number, .revised)
             followers[number] = nil
         }
@@ -83,14 +83,14 @@ distributed actor StreamShard: ClientAware, ChecksBeforeChanging {
 
     private func remove(_ id: PartitionID) throws {
         guard logs.partitions.removeValue(forKey: id) != nil else { return }
-        if discarded.isEmpty { try checkingLimits { after(.zero).discard() } }
+        if discarded.isEmpty { try checkingLimits { timer(after: .zero).discard() } }
         discarded[id] = true
     }
 
     distributed func discard() throws {
         var budget = LogLimits.removalsMax
         while let id = discarded.first?.key, logs.discard(id, budget: &budget) { discarded[id] = nil }
-        if !discarded.isEmpty { try checkingLimits { after(.zero).discard() } }
+        if !discarded.isEmpty { try checkingLimits { timer(after: .zero).discard() } }
     }
 
     @Query distributed func survey(from first: Int) -> Survey {
@@ -234,7 +234,7 @@ distributed actor StreamShard: ClientAware, ChecksBeforeChanging {
     /// Applies the retention to the partitions of a stream. The stream's timer calls this with the time for which it was set.
     distributed func trim(_ number: Int, at time: Int) throws {
         guard let topic = topics[number] else { return }
-        if alarms[number]?.time == time { alarms[number] = nil }
+        if alarms[number] == time { alarms[number] = nil }
         var budget = LogLimits.removalsMax
         for id in topic.partitions.map(\.id) {
             guard var partition = logs.partitions[id], partition.phase == .serving else { continue }
@@ -246,11 +246,9 @@ distributed actor StreamShard: ClientAware, ChecksBeforeChanging {
 
     /// Makes the timer of a stream fire no later than a time. Does nothing for nil.
     private func setAlarm(of number: Int, by time: Int?) throws {
-        let alarm = alarms[number] ?? Alarm()
-        guard let time, time < alarm.time else { return }
-        alarms[number] = Alarm(
-            timer: try checkingLimits { after(.milliseconds(time - now)).trim(number, at: time) }, time: time)
-        if let former = alarm.timer { cancel(former) }
+        guard let time, time < alarms[number, default: .max] else { return }
+        try checkingLimits { timer("trim \(number)", after: .milliseconds(time - now)).trim(number, at: time) }
+        alarms[number] = time
     }
 
     /// Applies the work of a cleaner, unless the topic has changed, the partition moves, or another cleaner was faster.

@@ -29,20 +29,20 @@ distributed actor Mailroom {
     }
 
     distributed func sendLater(_ count: Int, inSeconds seconds: Int) -> EffectID {
-        after(.seconds(seconds)).send(count)
+        timer(seconds == 0 ? nil : "later", after: .seconds(seconds)).send(count)
     }
 
-    distributed func withdraw(_ timer: EffectID) -> Bool { cancel(timer) }
+    distributed func withdraw() -> Bool { cancelTimer("later") }
 
     distributed func sendTorn() { post(Effect(isTorn: true)) }
 
-    distributed func fileTorn() -> EffectID { after(.zero).file(Effect(isTorn: true)) }
+    distributed func fileTorn() -> EffectID { timer(after: .zero).file(Effect(isTorn: true)) }
 
     distributed func file(_ effect: Effect) {}
 
     distributed func sendThroughExtension(_ count: Int) { postMany(count) }
 
-    distributed func sendThroughExtensionLater(_ count: Int) { after(.zero).sendThroughExtension(count) }
+    distributed func sendThroughExtensionLater(_ count: Int) { timer(after: .zero).sendThroughExtension(count) }
 
     distributed func callRefusingMethod() { call(Mailroom.self, "mail").send(0) }
 
@@ -84,7 +84,8 @@ struct EffectLimitTests {
             #expect(error?.code == .outboxFull)
             #expect(try await mail.requestCount == Outbox.effectsMax + 1)
 
-            #expect(try await mail.withdraw(mail.sendLater(1, inSeconds: 3600)))
+            _ = try await mail.sendLater(1, inSeconds: 3600)
+            #expect(try await mail.withdraw())
             _ = try await mail.sendLater(2, inSeconds: 0)
             while try await mail.group.status().timers > 0 { try await Task.sleep(for: .milliseconds(1)) }
             #expect(try await mail.group.status().outbox == Outbox.effectsMax + 3)

@@ -26,7 +26,7 @@ distributed actor Dice {
     }
 
     distributed func roll(in seconds: Double) -> Date {
-        at(context.date + seconds).roll()
+        timer(at: context.date + seconds).roll()
         return context.date + seconds
     }
 

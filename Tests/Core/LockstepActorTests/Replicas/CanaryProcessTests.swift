@@ -22,7 +22,7 @@ private distributed actor Fragile {
         return values[index]
     }
 
-    distributed func readLater(at index: Int) -> EffectID { after(.milliseconds(1)).value(at: index) }
+    distributed func readLater(at index: Int) -> EffectID { timer(after: .milliseconds(1)).value(at: index) }
 
     @Query distributed func failures() -> [EffectFailure] { failed }
 

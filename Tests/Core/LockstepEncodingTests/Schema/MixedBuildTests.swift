@@ -27,8 +27,8 @@ private enum Old {
         distributed func add(_ order: Order) { counts.append(order.count) }
 
         distributed func addLater(_ count: Int, noteBytes: Int) {
-            after(.zero).add(Order(count: count), note: Array(repeating: 0, count: noteBytes))
-            after(.zero).add(Order(count: 1))
+            timer(after: .zero).add(Order(count: count), note: Array(repeating: 0, count: noteBytes))
+            timer(after: .zero).add(Order(count: 1))
         }
 
         distributed func add(_ order: Order, note: [UInt8]) { counts.append(order.count) }
@@ -47,8 +47,8 @@ private enum New {
         distributed func add(_ order: Order) { counts.append(order.count) }
 
         distributed func addLater(_ count: Int, noteBytes: Int) {
-            after(.zero).add(Order(count: count), note: Array(repeating: 0, count: noteBytes))
-            after(.zero).add(Order(count: 1))
+            timer(after: .zero).add(Order(count: count), note: Array(repeating: 0, count: noteBytes))
+            timer(after: .zero).add(Order(count: 1))
         }
 
         distributed func add(_ order: Order, note: [UInt8]) { counts.append(order.count) }

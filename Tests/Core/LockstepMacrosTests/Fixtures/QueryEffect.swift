@@ -6,13 +6,13 @@ distributed actor QueryEffect {
     var last = 0
 
     @Query
-    distributed func later() { self.after(.seconds(1)).end() }
-    // expected-error @-1 {{'after' leaves something in the state of every replica, and a query runs on one; remove '@Query' or leave it in an update}}
+    distributed func later() { self.timer(after: .seconds(1)).end() }
+    // expected-error @-1 {{'timer' leaves something in the state of every replica, and a query runs on one; remove '@Query' or leave it in an update}}
 
     @Query
     distributed func other() -> Int { perform(last) }
 
-    distributed func end() { after(.seconds(1)).end() }
+    distributed func end() { timer(after: .seconds(1)).end() }
 
     private func perform(_ number: Int) -> Int { number }
 }

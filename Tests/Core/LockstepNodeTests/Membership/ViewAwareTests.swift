@@ -37,7 +37,7 @@ distributed actor MemberLocks: ViewAware {
         for lock in holders.keys.sorted() where incarnations.contains(holders[lock, default: 0]) {
             holders[lock] = nil
             perform(.freed(lock))
-            after(.zero).expire()
+            timer(after: .zero).expire()
         }
     }
 

@@ -65,7 +65,7 @@ private distributed actor Alarm {
 
     distributed func time() -> Timestamp { context.now }
 
-    distributed func set(milliseconds: Int) { after(.milliseconds(milliseconds)).ring() }
+    distributed func set(milliseconds: Int) { timer(after: .milliseconds(milliseconds)).ring() }
 
     distributed func ring() { rings += 1 }
 

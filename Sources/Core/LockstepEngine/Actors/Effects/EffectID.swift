@@ -7,8 +7,6 @@ public struct EffectID: Sendable, Hashable, Codable, CustomStringConvertible {
     /// The group whose update requested the effect.
     public let group: GroupID
     let place: Place
-    /// The timer's name among the items of its key; nil unless this is the timer of a key.
-    package var keyItem: KeyItem?
 
     /// The ``UpdateContext/history`` of the update that requested the effect.
     public var history: HistoryID? { place.history }

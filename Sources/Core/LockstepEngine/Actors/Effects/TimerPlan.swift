@@ -6,7 +6,7 @@ package struct TimerPlan: Sendable {
     package let due: Timestamp
     /// The nanoseconds between two runs; nil for a timer that runs once.
     package let period: Int64?
-    /// The name of the timer among those of its key; nil for a timer without a name.
+    /// The name of the timer among those of its actor; nil for a timer without a name.
     package let name: String?
 
     package init(due: Timestamp, name: String? = nil) {

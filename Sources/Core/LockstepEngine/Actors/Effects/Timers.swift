@@ -12,14 +12,16 @@ struct Timers {
         let call: [UInt8]
         /// The nanoseconds between two runs; nil for a timer that runs once.
         let period: Int64?
+        let name: String?
 
-        init(_ call: EncodedCall, due: Timestamp, period: Int64? = nil) {
+        init(_ call: EncodedCall, due: Timestamp, period: Int64? = nil, name: String? = nil) {
             var message = CallArguments()
             message.begin(CallHeader(.call, method: call.method))
             message.add(encodedBytes: call.arguments)
             self.call = message.bytes
             self.due = due
             self.period = period
+            self.name = name
         }
 
         /// True if the timer calls no method of the actor, and carries a ``RuntimeNotice``.
@@ -39,6 +41,8 @@ struct Timers {
     private static let name = "lockstep.timers"
 
     private var pending: PendingEffects<Timer>
+    /// The place of each pending timer that has a name.
+    private(set) var places: [String: EffectID.Place] = [:]
     /// The timers not yet proposed by this node, and some that are no longer pending.
     private var alarms = Heap<Alarm>()
     /// The due times of the pending timers, on this node's monotonic clock.
@@ -59,8 +63,13 @@ struct Timers {
     /// Sets a timer in an update, whose time is `present`.
     mutating func set(_ timer: Timer, at place: EffectID.Place, present: Timestamp) {
         if latest.version != place.version { latest = (place.version, now()) }
-        pending.add(timer, at: place)
+        add(timer, at: place)
         noteDue(place, timer, since: latest.ranAt, present: present)
+    }
+
+    private mutating func add(_ timer: Timer, at place: EffectID.Place) {
+        pending.add(timer, at: place)
+        if let name = timer.name { places[name] = place }
     }
 
     private mutating func noteDue(_ place: EffectID.Place, _ timer: Timer, since start: Int64, present: Timestamp) {
@@ -73,7 +82,9 @@ struct Timers {
     mutating func take(_ place: EffectID.Place) -> Timer? {
         defer { if alarms.count > 2 * count + 64 { proposeAgain() } }
         dues[place] = nil
-        return pending.remove(place)
+        let timer = pending.remove(place)
+        if let name = timer?.name, places[name] == place { places[name] = nil }
+        return timer
     }
 
     /// Takes a timer to run it, and sets a repeating timer again. Returns nil if the timer is not pending, or has just run.
@@ -91,7 +102,7 @@ struct Timers {
 
     /// Sets a timer whose place is not of the running update.
     mutating func setAgain(_ timer: Timer, at place: EffectID.Place, present: Timestamp) {
-        pending.add(timer, at: place)
+        add(timer, at: place)
         noteDue(place, timer, since: now(), present: present)
     }
 
@@ -100,7 +111,7 @@ struct Timers {
     /// Makes a timer pending that is due and has not run.
     mutating func putBack(_ timer: Timer, at place: EffectID.Place) {
         _ = take(place)
-        pending.add(timer, at: place)
+        add(timer, at: place)
         dues[place] = now()
     }
 
@@ -141,7 +152,10 @@ struct Timers {
     func write(to writer: inout StateWriter) { pending.write(to: &writer, as: Self.name) }
 
     /// Reads the timers. None of them is due before ``plan(from:)`` has been called.
-    init(from reader: StateReader) throws { pending = try PendingEffects(from: reader, as: Self.name) }
+    init(from reader: StateReader) throws {
+        pending = try PendingEffects(from: reader, as: Self.name)
+        for (place, timer) in pending.values { if let name = timer.name { places[name] = place } }
+    }
 
     /// Plans timers whose delays began on another node or before a replay, by the time that remains after `present`.
     mutating func plan(from present: Timestamp) {

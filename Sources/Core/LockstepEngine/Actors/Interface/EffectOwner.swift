@@ -21,7 +21,10 @@ package protocol EffectOwner: AnyObject {
     /// Drops the work of the running method.
     func dropStagedWork()
 
-    /// Cancels a timer or an effect of a key, and returns whether it was pending; nil if the work belongs to the group.
+    /// Cancels the timer with a name that belongs to the running keys, and returns whether there was one.
+    func cancelTimer(_ name: String) -> Bool
+
+    /// Cancels an effect of a key, and returns whether it was pending; nil if the work belongs to the group.
     func cancel(_ id: EffectID, in system: LockstepSystem) -> Bool?
 
     /// Returns the ticket for the calls of other groups that this shard postpones. It changes whenever such calls may have been lost.

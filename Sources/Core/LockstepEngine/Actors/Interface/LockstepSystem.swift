@@ -225,23 +225,42 @@ public final class LockstepSystem: DistributedActorSystem {
     /// Cancels a timer or an external effect; returns false if it is not pending.
     func cancel(_ id: EffectID) -> Bool {
         checkMayLeave()
-        let wasPending = effectOwner?.cancel(id, in: self) ?? cancel(ofGroup: id)
+        let wasPending = effectOwner?.cancel(id, in: self) ?? cancel(effect: id)
         if wasPending { noteForComparison(request: "cancellation", id) }
         return wasPending
     }
 
-    /// Takes a timer or an external effect from the group; returns false if it is not pending.
-    @discardableResult
-    package func cancel(ofGroup id: EffectID) -> Bool {
-        guard id.group == group else { return false }
-        if let timer = running.value.effects.timers.take(id.place) {
-            ifUndone { [now = timeOfLastUpdate] in $0.timers.setAgain(timer, at: id.place, present: now) }
-        } else if let effect = running.value.effects.outbox.withdraw(effectAt: id.place) {
-            ifUndone { $0.outbox.add(effect, at: id.place) }
-        } else {
+    /// Takes an external effect from the group; returns false if it is not pending.
+    package func cancel(effect id: EffectID) -> Bool {
+        guard id.group == group, let effect = running.value.effects.outbox.withdraw(effectAt: id.place) else {
             return false
         }
+        ifUndone { $0.outbox.add(effect, at: id.place) }
         return true
+    }
+
+    /// Cancels the timer with a name, of the running keys or of the group; returns false if there is no such timer.
+    func cancelTimer(_ name: String) -> Bool {
+        checkMayLeave()
+        let wasPending = effectOwner?.cancelTimer(name) == true || cancelTimer(ofGroup: name)
+        if wasPending { noteForComparison(["cancelled timer": name]) }
+        return wasPending
+    }
+
+    /// Takes a timer from the group; returns false if it is not pending.
+    @discardableResult
+    func cancelTimer(ofGroup name: String) -> Bool {
+        guard let place = running.value.effects.timers.places[name] else { return false }
+        cancelTimer(at: place)
+        return true
+    }
+
+    /// Takes a timer of the runtime from the group, if it is pending.
+    package func cancelTimer(_ id: EffectID) { cancelTimer(at: id.place) }
+
+    private func cancelTimer(at place: EffectID.Place) {
+        guard let timer = running.value.effects.timers.take(place) else { return }
+        ifUndone { [now = timeOfLastUpdate] in $0.timers.setAgain(timer, at: place, present: now) }
     }
 
     /// Publishes an update's change, at once or when its keyed method ends.

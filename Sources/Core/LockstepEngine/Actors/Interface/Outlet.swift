@@ -51,8 +51,9 @@ public struct Outlet: Sendable {
             let call = try EncodedCall(method, arguments)
             let id =
                 try system.effectOwner?.take(.timer(call, plan, keys: keys), in: system)
-                ?? system.setTimer(call, due: plan.due, period: plan.period)
-            return system.noteForComparison(request: "timer \(plan.due) \(plan.period ?? 0) \(keys)", id)
+                ?? system.setTimer(call, due: plan.due, period: plan.period, name: plan.name)
+            return system.noteForComparison(
+                request: "timer \(plan.due) \(plan.period ?? 0) \(keys) \(plan.name ?? "")", id)
         case .group(let system, let target, isOfRuntime: true):
             return try system.leave(EncodedCall(method, arguments), to: target, isOfRuntime: true)
         case .group(let system, let target, isOfRuntime: false):
@@ -85,10 +86,15 @@ extension LockstepSystem {
 
     /// Lets an update set a timer of the group.
     ///
-    /// - Parameter period: The nanoseconds between two runs; nil for a timer that runs once.
-    package func setTimer(_ call: EncodedCall, due: Timestamp, period: Int64? = nil) throws -> EffectID {
+    /// - Parameters:
+    ///   - period: The nanoseconds between two runs; nil for a timer that runs once.
+    ///   - name: The name of the timer that is replaced; nil to replace none.
+    package func setTimer(_ call: EncodedCall, due: Timestamp, period: Int64? = nil, name: String? = nil) throws
+        -> EffectID
+    {
+        if let name { cancelTimer(ofGroup: name) }
         let id = try leave { id, now, effects in
-            effects.timers.set(Timers.Timer(call, due: due, period: period), at: id.place, present: now)
+            effects.timers.set(Timers.Timer(call, due: due, period: period, name: name), at: id.place, present: now)
         }
         ifUndone { _ = $0.timers.take(id.place) }
         return id

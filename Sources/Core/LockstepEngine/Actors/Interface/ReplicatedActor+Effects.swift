@@ -5,38 +5,41 @@ import FoundationEssentials
 // and one member runs it.
 
 extension ReplicatedActor {
-    /// Leaves a call of this actor for later, as an update in the group's order.
+    /// Leaves a call of this actor for later, as an update in the group's order. Only an update may set a timer.
     ///
     /// ```swift
-    /// let timer = after(.seconds(5)).expire(lock: id)
+    /// timer("expiry", after: .seconds(1800)).expire()
     /// ```
     ///
-    /// The timer is due `delay` after this update's ``UpdateContext/now``, and runs once, soon after that. Only an
-    /// update may set a timer.
-    public func after(_ delay: Duration) -> Deferred {
-        Deferred(Outlet(actorSystem, TimerPlan(due: actorSystem.context.now + max(delay, .zero))))
+    /// - Parameters:
+    ///   - name: The timer replaces the actor's pending timer of that name. A timer without a name replaces no timer, and cannot be cancelled.
+    ///   - delay: The time after this update's ``UpdateContext/now`` at which the timer is due. The call runs once, soon after that.
+    public func timer(_ name: String? = nil, after delay: Duration) -> Deferred {
+        Deferred(Outlet(actorSystem, TimerPlan(due: actorSystem.context.now + max(delay, .zero), name: name)))
     }
 
-    /// Sets a timer for a date, as ``after(_:)`` does for a delay. A timer for a past date is due at once.
-    ///
-    /// ```swift
-    /// at(auction.end).close(auction.id)
-    /// ```
-    public func at(_ date: Date) -> Deferred { after(Timestamp(date) - actorSystem.context.now) }
+    /// Sets a timer for a date, as ``timer(_:after:)`` does for a delay. A date in the past is due at once.
+    public func timer(_ name: String? = nil, at date: Date) -> Deferred {
+        timer(name, after: Timestamp(date) - actorSystem.context.now)
+    }
 
-    /// Leaves a call of this actor that runs after each interval, until the timer is cancelled.
+    /// Sets a timer that runs after each interval, in place of the actor's pending timer of that name.
     ///
     /// ```swift
-    /// sweeper = every(.seconds(60)).sweep()
+    /// timer("renewal", every: .seconds(86_400)).renew()
     /// ```
     ///
     /// The timer continues if its method throws. Runs that were missed during an outage are not made up for. An interval of less than
     /// a millisecond counts as one millisecond.
-    public func every(_ interval: Duration) -> Deferred {
-        Deferred(Outlet(actorSystem, TimerPlan(every: interval, from: actorSystem.context.now)))
+    public func timer(_ name: String, every interval: Duration) -> Deferred {
+        Deferred(Outlet(actorSystem, TimerPlan(every: interval, from: actorSystem.context.now, name: name)))
     }
 
-    /// Cancels a timer or an external effect; returns false if it has ended, or was already cancelled.
+    /// Cancels the timer with a name; returns false if this actor has no such timer.
+    @discardableResult
+    public func cancelTimer(_ name: String) -> Bool { actorSystem.cancelTimer(name) }
+
+    /// Cancels an external effect; returns false if it has ended, or if `id` is that of a call or a timer.
     ///
     /// An attempt at the effect that is in progress is cancelled as a task, and may still reach its receiver. No handler runs for a
     /// cancelled effect. In a sharded actor, the result is true for any effect that another shard performs.
