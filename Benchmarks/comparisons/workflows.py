@@ -1,6 +1,7 @@
-"""Measures durable workflows of three empty steps beside DBOS.
+"""Measures durable workflows of three empty steps beside DBOS for Python.
 
-Lockstep has three replicas, and DBOS has one PostgreSQL without a replica. Both sync their disks before they answer.
+Lockstep has three replicas, which share one process with their callers. DBOS reaches one PostgreSQL without a replica by TCP.
+Both sync their disks before they answer.
 """
 
 import concurrent.futures
@@ -26,7 +27,7 @@ from support.report import Report, option_parser
 # The length of each measurement, as in `Keys workflows`.
 SECONDS = 5
 # The numbers of processes and of threads in each process with which DBOS is tried.
-LOADS = [(1, 8), (2, 4), (2, 16), (4, 8)]
+LOADS = [(1, 8), (2, 4), (2, 16), (4, 8), (4, 32)]
 
 
 @DBOS.step()
@@ -102,8 +103,9 @@ def main():
     for name, rate, median in re.findall(r"^(.*): (\d+) workflows a second, median (\d+)", output, re.MULTILINE):
         report.add(f"Lockstep, {name}, a second", int(rate))
         report.add(f"Lockstep, {name}, median µs", int(median))
-    report.at_least(10, "rate / the best of DBOS", "Lockstep, empty steps, 256 callers, a second", max(rates, key=rates.get))
-    report.at_most(1, "time of a lone workflow / DBOS", "Lockstep, empty steps, 1 caller, median µs", "DBOS, 1 caller, median µs")
+    tuned = "Lockstep, concurrency 256, empty steps"
+    report.at_least(10, "rate / the best of DBOS", f"{tuned}, 256 callers, a second", max(rates, key=rates.get))
+    report.at_most(1, "time of a lone workflow / DBOS", f"{tuned}, 1 caller, median µs", "DBOS, 1 caller, median µs")
     report.finish(options.json)
 
 

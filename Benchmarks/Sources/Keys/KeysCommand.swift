@@ -16,7 +16,12 @@ enum KeysCommand {
     static func main() async throws {
         let arguments = CommandLine.arguments.dropFirst()
         if arguments.count == 2, arguments.first == "workflows" {
-            return try await withNodes(3, in: arguments.last) { try await measureWorkflows(on: $0) }
+            for concurrency in [GroupOptions().effectConcurrency, 256] {
+                try await withNodes(3, in: arguments.last) {
+                    try await measureWorkflows(concurrency: concurrency, on: $0)
+                }
+            }
+            return
         }
         let count = arguments.dropFirst().first.map { Int($0) ?? 0 }
         if let count, count < 1000 { fail("The number must be at least 1000.\n\(usage)") }

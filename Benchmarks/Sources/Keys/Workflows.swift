@@ -8,10 +8,11 @@ private distributed actor Stock {
 }
 
 /// Prints the rate and the median time of durable workflows with three steps, for several numbers of callers.
-func measureWorkflows(on nodes: [Node]) async throws {
-    let manyCallers = 256
+///
+/// - Parameter concurrency: The `effectConcurrency`.
+func measureWorkflows(concurrency: Int, on nodes: [Node]) async throws {
     var durable = GroupOptions(durability: .everyMember)
-    durable.effectConcurrency = manyCallers
+    durable.effectConcurrency = concurrency
     var hosted: [Workflows<Bool, Int>] = []
     try await withThrowingTaskGroup(of: Workflows<Bool, Int>.self) { tasks in
         for node in nodes {
@@ -34,7 +35,7 @@ func measureWorkflows(on nodes: [Node]) async throws {
         for try await workflows in tasks { hosted.append(workflows) }
     }
     for (kind, callsActors) in [("empty steps", false), ("calls of actors", true)] {
-        for callers in [1, manyCallers] {
+        for callers in [1, 256] {
             let start = ContinuousClock.now
             let times = try await withThrowingTaskGroup(of: [Duration].self) { tasks in
                 for caller in 0..<callers {
@@ -52,7 +53,7 @@ func measureWorkflows(on nodes: [Node]) async throws {
             }
             let rate = Int(Double(times.count) / ((.now - start) / .seconds(1)))
             print(
-                "\(kind), \(callers) \(callers == 1 ? "caller" : "callers"): \(rate) workflows a second, median \(Int(times.sorted()[times.count / 2] / .microseconds(1))) µs"
+                "concurrency \(concurrency), \(kind), \(callers) \(callers == 1 ? "caller" : "callers"): \(rate) workflows a second, median \(Int(times.sorted()[times.count / 2] / .microseconds(1))) µs"
             )
         }
     }

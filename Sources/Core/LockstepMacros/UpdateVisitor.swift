@@ -88,7 +88,7 @@ extension UpdateVisitor {
     /// Checks that a query leaves no effect, which only one replica would have.
     private func checkEffect(_ call: FunctionCallExprSyntax) {
         guard let token = call.nameOfOwnMethod, Self.argumentCounts[token.text]?.contains(call.arguments.count) == true,
-            call.arguments.first?.label == nil, !names.isTaken(token.text)
+            call.arguments.first?.label == nil || token.text == "timer", !names.isTaken(token.text)
         else { return }
         diagnostics.append(.effect(token, inMarked: mark ?? ""))
     }

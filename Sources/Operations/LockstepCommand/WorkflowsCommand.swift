@@ -37,9 +37,6 @@ struct WorkflowOptions: ParsableArguments {
             case .groupNotHosted:
                 throw ProgramFailure("No member hosts \"\(name)\". `lockstep status` lists the names.")
             case .schemaMismatch: throw ProgramFailure("\"\(name)\" is not the name of workflows. \(error.message)")
-            case .noSuchActor:
-                throw ProgramFailure(
-                    "\"\(name)\" has no workflow with that ID. `lockstep workflows list` shows the IDs.")
             default: throw ProgramFailure(error.message)
             }
         }
@@ -106,9 +103,15 @@ struct WorkflowsCancelCommand: AsyncParsableCommand {
     func run() async throws {
         try await options.withWorkflows { workflows in
             try await workflows[id].cancel()
-            Terminal.writeLine(
-                "The cancellation of \"\(id)\" is requested. The workflow's phase is \"\(try await workflows[id].status.phase)\"."
-            )
+            switch try await workflows[id].status.phase {
+            case .running, .failed:
+                Terminal.writeLine("The workflow \"\(id)\" undoes its steps, unless it has no further step.")
+            case .paused:
+                Terminal.writeLine(
+                    "The workflow \"\(id)\" is paused. It undoes its steps when a release can resume it.")
+            case .succeeded:
+                throw LockstepError(.invalid, "The workflow \"\(id)\" has succeeded, so it cannot be cancelled.")
+            }
         }
     }
 }
@@ -171,7 +174,8 @@ struct WorkflowsRemoveCommand: AsyncParsableCommand {
             guard force || phase == .succeeded || phase == .failed else {
                 throw LockstepError(
                     .invalid,
-                    "The workflow \"\(id)\" is \(phase), and its steps would not be undone. Cancel it, or add --force.")
+                    "The workflow \"\(id)\" is \(phase), and its steps would not be undone. Let it end first, or add --force."
+                )
             }
             try await workflows[id].remove()
             Terminal.writeLine("The workflow \"\(id)\" is removed.")

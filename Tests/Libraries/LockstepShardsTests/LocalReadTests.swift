@@ -69,22 +69,23 @@ struct LocalReadTests {
 
     @Test(
         "A query waits only for its own key, or if it reads the context",
-        arguments: [GroupOptions.Execution.inline, .dedicatedThread])
-    func otherKey(execution: GroupOptions.Execution) async throws {
+        arguments: [GroupOptions.Execution.inline, .dedicatedThread], ["a", "b"])
+    func otherKey(execution: GroupOptions.Execution, paused: String) async throws {
+        // In one of the two cases, the client asks the member at which the update is pending.
         try await withTestCluster(of: 2, durable: true) { cluster in
             var options = GroupOptions(durability: .everyMember)
             options.execution = execution
             let all = try await cluster.host("meters", shards: 1, options: options) { Meter(actorSystem: $0) }
-            let meters = try all["a"]
+            let meters = try all[paused == "a" ? "b" : "a"]
             for name in cluster.names { try await all[name][2].tick() }
             let ofClient = try await cluster["a"].connectClient().shards(Meter.self, "meters")
             #expect(try await ofClient[2].value() == 2)
             try await meters[3].tick()
-            let waiting = try await cluster["b"].withPausedDisk {
+            let waiting = try await cluster[paused].withPausedDisk {
                 try await makePending(in: meters.shards) { try await meters[1].pipeline.tick() }
                 try await expectWaiting { try await meters.within(patience)[1].value() }
                 let waiting = Task { try await meters[1].value() }
-                for handle in [meters, try all["b"], ofClient] {
+                for handle in [meters, try all[paused], ofClient] {
                     let value = try await answer { try await handle.within(patience)[2].value() }
                     #expect(value == 2)
                 }

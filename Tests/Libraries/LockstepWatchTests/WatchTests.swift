@@ -1,6 +1,7 @@
-import LockstepShards
 import LockstepTesting
 import Testing
+
+@testable import LockstepShards
 
 struct IsClosed: Error, Codable {}
 
@@ -20,6 +21,9 @@ distributed actor Room {
         move()
         withActor(other) { $0.move() }
     }
+
+    /// Publishes some changes, and leaves no state.
+    distributed func flash(_ count: Int) { for _ in 0..<count { publish(0) } }
 
     @Query distributed func count() -> Int { moves }
 
@@ -178,6 +182,34 @@ struct WatchTests {
                     for try await changes in watchers { #expect(changes == [1]) }
                 }
             }
+        }
+    }
+
+    @Test("A watcher gets the first change of its key, although the shard has forgotten other keys during the wait")
+    func quietKey() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            let rooms = try await cluster.host("rooms", shards: 1) { Room(actorSystem: $0) }
+            async let seen = rooms["a"]["quiet"].changes.first(1)
+            try await waitUntil { try await waiting(in: rooms, of: cluster) == [1] }
+            try await rooms["a"]["gone"].flash(1)
+            // These changes push the change above out of the log, and new keys then make the shard forget its key.
+            try await rooms["a"]["busy"].flash(1 << 14)
+            for key in 0..<4 { try await rooms["a"]["new-\(key)"].flash(1) }
+            #expect(try await waiting(in: rooms, of: cluster) == [1])
+            try await rooms["a"]["quiet"].move()
+            let changes = try await seen
+            #expect(changes == [1])
+        }
+    }
+
+    @Test("A query without news is answered after half of its time, and leaves nothing at the replica")
+    func timeout() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            let rooms = try await cluster.host("rooms", shards: 1) { Room(actorSystem: $0) }
+            let answer = try await rooms["a"].shards.within(.seconds(4)).answer(
+                ChangeQuery(owner: "a".digest), mode: .waiting)
+            #expect(answer.changes.isEmpty && !answer.hasLagged)
+            #expect(try await waiting(in: rooms, of: cluster) == [0])
         }
     }
 

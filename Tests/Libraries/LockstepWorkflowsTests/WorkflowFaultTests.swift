@@ -69,6 +69,7 @@ struct WorkflowFaultTests {
                 let insures = number == 3 ? try await steps.patched("insurance") : number == 2
                 if insures { try await diary.note("insured \(steps.id)") }
                 _ = try await steps.receive(approval, within: .seconds(3600))
+                if number == 3 { #expect(try await steps.patched("insurance") == insures) }
                 return "\(number)"
             }
         }
@@ -94,6 +95,29 @@ struct WorkflowFaultTests {
             try await travel["a"].workflows["new"].send(approval, "")
             for id in ["old", "new"] { #expect(try await travel["a"].workflows[id].result() == "3") }
             #expect(try await travel["a"].diary.all() == ["insured new"])
+        }
+    }
+
+    @Test("An attempt that an upgrade interrupts keeps its idempotency key, although the release puts steps before it")
+    func keyOfInterruptedAttempt() async throws {
+        let keys = Outside()
+        @Sendable func travel(on node: Node, isNew: Bool) async throws -> Travel {
+            try await Travel(on: node) { _, steps, _, _ in
+                if isNew, try await steps.patched("fee") { try await steps.perform("fee") { _ in } }
+                return try await steps.perform("charge") { key in
+                    keys.add(key)
+                    if !isNew { try await Task.sleep(for: .seconds(3600)) }
+                    return "paid"
+                }
+            }
+        }
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            let old = try await cluster.setUp("travel") { try await travel(on: $0, isNew: false) }
+            try await old["a"].workflows["x"].start(0)
+            while keys.entries.isEmpty { try await Task.sleep(for: .milliseconds(1)) }
+            let new = try await cluster.upgrade(old) { try await travel(on: $0, isNew: true) }
+            #expect(try await new["a"].workflows["x"].result() == "paid")
+            #expect(keys.entries.count > 1 && Set(keys.entries).count == 1)
         }
     }
 }

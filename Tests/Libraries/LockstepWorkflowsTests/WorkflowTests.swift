@@ -89,7 +89,7 @@ struct WorkflowTests {
     @Test("Signals arrive in their order, before or during the wait, and a wait without a signal ends")
     func signals() async throws {
         try await withTravel { _, steps, _, _ in
-            _ = try await steps.receive(Signal<Bool>("go"), within: .seconds(Int64.max))
+            _ = try await steps.receive(Signal<Void>("go"), within: .seconds(Int64.max))
             var received: [String] = []
             while let text = try await steps.receive(approval, within: .seconds(3600)) { received.append(text) }
             return received.joined()
@@ -100,7 +100,7 @@ struct WorkflowTests {
                     == .noSuchActor)
             try await workflow.start(0)
             for text in ["a", "b"] { try await workflow.send(approval, text) }
-            try await workflow.send(Signal("go"), true)
+            try await workflow.send(Signal("go"))
             try await workflow.status { $0.stepCount == 3 && $0.step == #"signal "approval""# }
             try await workflow.send(approval, "c")
             try await workflow.status { $0.stepCount == 4 && $0.step != nil }
@@ -189,6 +189,83 @@ struct WorkflowTests {
         }
     }
 
+    @Test("A workflow starts its successor once, also if it is replayed afterwards")
+    func successor() async throws {
+        try await withTravel { input, steps, _, diary in
+            try await diary.note(steps.id)
+            if input < 2 { try await steps.start(trips, id: "\(input + 1)", input + 1) }
+            try await steps.sleep(for: .zero)
+            return steps.id
+        } test: { travel, _ throws in
+            try await travel.workflows["0"].start(0)
+            for id in ["0", "1", "2"] { #expect(try await travel.workflows[id].result() == id) }
+            #expect(try await travel.diary.all() == ["0", "1", "2"])
+        }
+    }
+
+    @Test("A workflow awaits other workflows, before or after their ends, and gets their errors")
+    func children() async throws {
+        try await withTravel { input, steps, seats, _ in
+            guard input == 0 else { return "\(try await seats[steps.id].reserve(for: "child"))" }
+            for id in ["a", "b", "full"] { try await steps.start(trips, id: id, 1) }
+            let results = try await steps.result(of: trips, id: "b") + steps.result(of: trips, id: "a")
+            do { return try await steps.result(of: trips, id: "full") } catch is IsFull { return results }
+        } test: { travel, _ throws in
+            #expect(try await travel.workflows["parent"].run(0) == "11")
+        }
+    }
+
+    @Test("A cancellation just before a patch is replayed alike")
+    func cancelsBeforePatch() async throws {
+        try await withTravel { _, steps, _, diary in
+            steps.addUndo {
+                try await steps.sleep(for: .zero)
+                try await diary.note("undone")
+            }
+            do { try await steps.sleep(for: .seconds(3600)) } catch WorkflowError.cancelled {}
+            if try await steps.patched("note") { try await diary.note("patched") }
+            return ""
+        } test: { travel, _ throws in
+            try await travel.workflows["x"].start(0)
+            try await travel.workflows["x"].status { $0.step != nil }
+            try await travel.workflows["x"].cancel()
+            await #expect(throws: WorkflowError.cancelled) { try await travel.workflows["x"].result() }
+            #expect(try await travel.diary.all() == ["undone"])
+        }
+    }
+
+    @Test("Code that ends because its task is cancelled undoes nothing")
+    func cancelledTask() async throws {
+        let outside = Outside()
+        try await withTravel { _, steps, _, _ in
+            steps.addUndo { try await steps.perform("refund") { _ -> Void in outside.add("refund") } }
+            outside.add("begun")
+            defer { outside.add("ended") }
+            try await Task.sleep(for: .seconds(3600))
+            return ""
+        } test: { travel, cluster throws in
+            try await travel.workflows["x"].start(0)
+            while outside.entries.isEmpty { try await Task.sleep(for: .milliseconds(1)) }
+            try await travel.workflows["x"].remove()
+            while outside.entries.count < 2 { try await Task.sleep(for: .milliseconds(1)) }
+            try await cluster.advanceClock(by: .zero)
+            #expect(outside.entries == ["begun", "ended"])
+        }
+    }
+
+    @Test("A signal of another type is an error that the workflow can handle")
+    func wrongSignal() async throws {
+        try await withTravel { _, steps, _, _ in
+            try await steps.receive(approval, within: .seconds(3600)) ?? ""
+        } test: { travel, _ throws in
+            try await travel.workflows["x"].start(0)
+            try await travel.workflows["x"].send(Signal<Int>(approval.name), 1)
+            #expect(
+                await #expect(throws: LockstepError.self) { try await travel.workflows["x"].result() }?.code
+                    == .decodingFailed)
+        }
+    }
+
     @Test("A journal that is longer than one page is replayed whole")
     func longJournal() async throws {
         try await withTravel { _, steps, _, _ in
@@ -267,6 +344,15 @@ struct WorkflowMistakeTests {
             return ""
         }
         #expect(problem.contains(#"has begun while perform "work" was running"#), "\(problem)")
+    }
+
+    @Test("A step inside `perform` pauses the workflow, and is not retried")
+    func nestedStep() async throws {
+        let problem = try await problem { _, steps, _, _ in
+            try await steps.perform("outer") { _ in try await steps.sleep(for: .zero) }
+            return ""
+        }
+        #expect(problem.hasPrefix("The step sleep was begun inside `perform`"), "\(problem)")
     }
 
     @Test("A loop that ignores the errors of its steps is paused, and does not keep a processor busy")

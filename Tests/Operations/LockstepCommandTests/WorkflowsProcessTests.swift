@@ -38,7 +38,7 @@ struct WorkflowsProcessTests {
         #expect(try await run("resume", "jobs", "--all").text == "Resumed 1 paused workflow.")
         #expect(try await run("remove", "jobs", "asleep").text.contains("add --force"))
         #expect(try await run("remove", "jobs", "asleep", "--force").status == .code(0))
-        #expect(try await run("cancel", "jobs", "asleep").text.contains("has no workflow with that ID"))
+        #expect(try await run("cancel", "jobs", "asleep").text.contains("has no workflow \"asleep\""))
         await node.leave()
     }
 }

@@ -119,7 +119,8 @@ package final class ClientLink: SocketLink {
     /// Returns the time of the next ping. An idle link pings less often, since there may be many clients.
     private func nextPing(silence: Int64) -> Int64 {
         guard isReady else { return .max }
-        return max(connection.heardAt, pingedAt, calls.isEmpty ? 0 : askedAt) + (calls.isEmpty ? silence : silence / 3)
+        let isAwaited = !calls.isEmpty || !waitingQueries.isEmpty
+        return max(connection.heardAt, pingedAt, isAwaited ? askedAt : 0) + (isAwaited ? silence / 3 : silence)
     }
 
     /// Returns the time of the next ping, or of giving the member up.

@@ -99,6 +99,8 @@ public struct GroupOptions: Sendable, Hashable {
     package var savesEvidence = true
     /// True if the actor sees a member without a replica as that member, instead of as a client.
     package var namesForwardingMembers = false
+    /// True if an effect fails for good on a node that its closure has crashed. Otherwise it waits there for another release.
+    package var failsCrashedEffects = false
 
     /// Creates the default options, which suit most groups.
     public init() {}

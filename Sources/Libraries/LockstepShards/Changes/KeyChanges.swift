@@ -98,7 +98,7 @@ extension Shards {
         return KeyChanges(shards: self, owner: owner, encodedKey: try WireWriter.bytes(of: key), start: start)
     }
 
-    fileprivate nonisolated(nonsending) func answer(_ question: ChangeQuery, mode: QueryMode? = nil) async throws
+    nonisolated(nonsending) func answer(_ question: ChangeQuery, mode: QueryMode? = nil) async throws
         -> ChangeQuery.Answer
     {
         let call = try ShardMethod.changes.call(question)

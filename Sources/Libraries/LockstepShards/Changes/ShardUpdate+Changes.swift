@@ -49,7 +49,7 @@ extension ShardUpdate {
     /// Adds a change to this shard's log, and wakes the watchers of its key.
     func keep(_ change: KeptChange) {
         shard.work.changes.append(change)
-        system.waiters?.wake(change.item.owner)
+        system.wakeWatchers(of: change.item.owner)
     }
 
     /// Forgets the last numbers of a few keys that have neither entries nor kept changes.
@@ -81,17 +81,19 @@ extension ShardUpdate {
         let present = log.cursor(of: query.owner, at: system.context.now)
         var answer = ChangeQuery.Answer(cursor: query.after ?? present)
         let range = KeyItem(owner: query.owner, number: answer.cursor)...KeyItem(owner: query.owner, number: .max)
+        // The shard may have forgotten other keys during a wait. A change of this key would have ended that wait.
+        let hasForgottenNothing = system.hasWaited || log.hasForgottenNothing(after: answer.cursor)
         var bytes = 0
         for (item, change) in log.kept[range].prefix(Self.changesPerAnswer) where item.number > answer.cursor {
             let isNext =
-                change.previous == 0 ? log.hasForgottenNothing(after: answer.cursor) : change.previous == answer.cursor
+                change.previous == 0 ? hasForgottenNothing : change.previous == answer.cursor
             guard isNext, !change.bytes.value.isEmpty, bytes < Self.changeBytesPerAnswer else { break }
             answer.changes.append(change)
             answer.cursor = item.number
             bytes += change.bytes.value.count
         }
         if answer.changes.isEmpty {
-            let isPossible = log.hasForgottenNothing(after: answer.cursor) && answer.cursor <= present
+            let isPossible = hasForgottenNothing && answer.cursor <= present
             answer.hasLagged = last == nil ? !isPossible : answer.cursor != last
             answer.cursor = present
             if !answer.hasLagged { system.awaitedKey = query.owner }

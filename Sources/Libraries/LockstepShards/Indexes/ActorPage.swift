@@ -40,7 +40,7 @@ extension ShardedHandle where Replica: KeyedActor {
     public nonisolated(nonsending) func page<Value>(
         by variable: KeyPath<Replica.LockstepState.LockstepIndexes, ActorIndex<Replica.LockstepState, Value>>,
         in range: (any RangeExpression<Value>)? = nil, order: SortOrder = .forward, after cursor: PageCursor? = nil,
-        limit: Int
+        limit: Int = 100
     ) async throws -> ActorPage<Replica.Key, Value> {
         guard (1...Self.pageRowsMax).contains(limit) else {
             throw LockstepError(.invalid, "The limit of a page is \(limit); it must be from 1 to \(Self.pageRowsMax).")

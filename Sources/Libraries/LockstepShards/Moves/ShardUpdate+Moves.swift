@@ -125,7 +125,7 @@ extension ShardUpdate {
     /// Points some slots at another shard, and returns their loans and waiting calls, which move with them.
     private func giveUp(_ slots: Range<Int>, to target: Int) -> [Int: SlotHold] {
         shard.state.pointers.assign(slots, to: target)
-        if !slots.isEmpty { system.waiters?.wake(Slot.digests(in: slots)) }
+        if !slots.isEmpty { system.waiters?.dismissParked(of: Slot.digests(in: slots)) }
         var holds: [Int: SlotHold] = [:]
         for slot in slots where !shard.state.holds.isEmpty { holds[slot] = shard.state.holds.removeValue(forKey: slot) }
         // The target holds the slots anew if more than one part comes.

@@ -105,7 +105,7 @@ struct ShardUpdate {
     func receive(_ message: ShardMessage) throws {
         if case .begin(let layout, let time) = message.content, message.epoch > shard.state.epoch {
             shard.work.changes.counters.epochStart = UInt64(clamping: time.nanoseconds)
-            system.waiters?.wake(0...UInt64.max)
+            system.waiters?.dismissParked()
             return try begin(message.epoch, layout)
         }
         // The map's `begin` precedes its other messages, unless this shard comes from an older backup.

@@ -20,7 +20,7 @@ public struct Steps: Sendable {
     /// - Parameters:
     ///   - name: The name of the step in the journal.
     ///   - attempts: The most attempts that may fail. The pause after a failure grows from 100 milliseconds to a minute.
-    ///   - timeout: The time after which an attempt is cancelled, and counts as failed.
+    ///   - timeout: The time after which an attempt's task is cancelled. The attempt fails when the work has returned.
     ///   - work: The work. It gets a key that is the same in each attempt, and that no other step has.
     /// - Throws: A ``TerminalError`` of the work, or the error of the last attempt.
     public func perform<Value: Codable & Sendable>(
@@ -68,11 +68,54 @@ public struct Steps: Sendable {
     }
 
     /// Returns the value of the earliest signal of a name that the workflow has not received yet; nil if there is none within `timeout`.
-    public func receive<Value>(_ signal: Signal<Value>, within timeout: Duration) async throws -> Value? {
-        let outcome = try await runner.step(StepID("signal \"\(signal.name)\"")) { _ in
-            .receive(signal.name, timeout: timeout)
+    ///
+    /// - Throws: `decodingFailed` if the sender has used another type. That signal then counts as received.
+    public func receive<Value: Codable>(_ signal: Signal<Value>, within timeout: Duration) async throws -> Value? {
+        guard let bytes = try await receive(signal.name, within: timeout) else { return nil }
+        do {
+            return .some(try runner.scope.value(in: bytes) as Value)
+        } catch {
+            throw LockstepError(
+                .decodingFailed,
+                "The signal \"\(signal.name)\" is no \(Value.self): \(error). Let its sender use the workflow's `Signal`."
+            )
         }
-        return outcome == .result([]) ? nil : .some(try runner.value(of: outcome) as Value)
+    }
+
+    /// Returns true as soon as the workflow has a signal without a value, and false if it has none within `timeout`.
+    public func receive(_ signal: Signal<Void>, within timeout: Duration) async throws -> Bool {
+        try await receive(signal.name, within: timeout) != nil
+    }
+
+    private func receive(_ name: String, within timeout: Duration) async throws -> [UInt8]? {
+        let bytes = try await runner.step(StepID("signal \"\(name)\"")) { _ in .receive(name, timeout: timeout) }.value
+        // No value has an empty encoding.
+        return bytes.isEmpty ? nil : bytes
+    }
+
+    /// Starts another workflow exactly once, and does not wait for its result. See ``WorkflowHandle/start(_:timeLimit:)``.
+    ///
+    /// ```swift
+    /// try await steps.start(billing, id: "\(plan.customer)/\(plan.month + 1)", plan.next)
+    /// ```
+    public func start<Input>(
+        _ workflow: Workflow<Input, some Sendable>, id: String, _ input: Input, timeLimit: Duration? = nil
+    ) async throws {
+        let input = try WireWriter.bytes(of: input)
+        let step = StepID("start of \"\(workflow.name)\"", digest: (try WireWriter.bytes(of: id) + input).digest)
+        let _: NoResult = try runner.value(
+            of: await runner.step(step) { _ in .start(workflow.name, id: id, input: input, timeLimit: timeLimit) })
+    }
+
+    /// Waits until another workflow has ended, and returns its result. A cancellation ends the wait, and not the other workflow.
+    ///
+    /// - Throws: The other workflow's error, or `noSuchActor` if that workflow does not exist or is removed.
+    public func result<Output>(of workflow: Workflow<some Codable & Sendable, Output>, id: String) async throws
+        -> Output
+    {
+        let step = StepID("result of \"\(workflow.name)\"", digest: Array(id.utf8).digest)
+        let outcome = try await runner.step(step) { _ in .awaitResult(of: workflow.name, id: id, ownName: runner.name) }
+        return try runner.value(of: outcome, decode: workflow.decode)
     }
 
     /// Adds code that runs if the workflow fails later. The closures run in reverse order, and their calls are steps too.
@@ -81,15 +124,11 @@ public struct Steps: Sendable {
     /// ``WorkflowError/undoFailed(cause:errors:)``.
     public func addUndo(_ undo: @escaping @Sendable () async throws -> Void) { runner.addUndo(undo) }
 
-    /// Returns false in a workflow that an earlier release has run past this point, and true in any other workflow.
+    /// Returns false in a workflow that an earlier release has run past this point, and true in any other workflow. Later calls
+    /// with the same name get the same answer.
     ///
     /// ```swift
     /// if try await steps.patched("insurance") { try await policies[steps.id].open() }
     /// ```
-    public func patched(_ name: String) async throws -> Bool {
-        let marker = StepID("patch \"\(name)\"")
-        guard !runner.hasRecorded(otherStepThan: marker) else { return false }
-        let _: NoResult = try runner.value(of: await runner.step(marker) { _ in .end(.result([])) })
-        return true
-    }
+    public func patched(_ name: String) async throws -> Bool { try await runner.isPatched(name) }
 }

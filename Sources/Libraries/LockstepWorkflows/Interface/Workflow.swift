@@ -28,12 +28,12 @@ public struct Workflow<Input: Codable & Sendable, Output: Sendable>: Sendable {
     }
 }
 
-/// The name and the type of a message that a workflow can wait for.
+/// The name and the type of a message that a workflow can wait for. The type is `Codable`, or `Void`.
 ///
 /// ```swift
 /// let approval = Signal<Bool>("approval")
 /// ```
-public struct Signal<Value: Codable & Sendable>: Sendable {
+public struct Signal<Value: Sendable>: Sendable {
     /// The name that senders and the workflow share.
     public let name: String
 

@@ -19,6 +19,7 @@ public struct WorkflowHandle<Input: Codable & Sendable, Output: Sendable>: Senda
     public func run(_ input: Input, timeLimit: Duration? = nil, within timeout: Duration = .seconds(60)) async throws
         -> Output
     {
+        try CallInterception.checkAbsence()
         try await start(input, timeLimit: timeLimit)
         return try await result(within: timeout)
     }
@@ -28,11 +29,16 @@ public struct WorkflowHandle<Input: Codable & Sendable, Output: Sendable>: Senda
     /// - Throws: The workflow's error, with its type if that is `Codable` and not private; a ``WorkflowError``; or `timedOut` after `timeout`,
     ///   while the workflow continues.
     public func result(within timeout: Duration = .seconds(60)) async throws -> Output {
-        guard let outcome = try await value(within: timeout, of: waitForOutcome) else {
+        guard let outcome = try await value(within: timeout, of: { try await ofExisting(waitForOutcome) }) else {
+            // The status only improves the message.
+            let status = try? await WorkflowJournal.KeyHandle(
+                shards: journal.shards.within(.seconds(1)), actorKey: journal.actorKey
+            ).status()
+            let state =
+                status?.phase == .paused
+                ? "is paused. \(status?.problem ?? "")" : "continues. Wait longer, or look at its status."
             throw LockstepError(
-                .timedOut,
-                "The workflow \"\(journal.actorKey)\" has not ended within \(timeout), and continues. Wait longer, or look at its status."
-            )
+                .timedOut, "The workflow \"\(journal.actorKey)\" has not ended within \(timeout), and \(state)")
         }
         return try journal.shards.referenceScope.run { try workflow.decode(outcome.value) }
     }
@@ -54,24 +60,38 @@ public struct WorkflowHandle<Input: Codable & Sendable, Output: Sendable>: Senda
 
     /// The present state of the workflow.
     public var status: WorkflowStatus {
-        get async throws { try await journal.status() }
+        get async throws { try await ofExisting { try await journal.status() } }
     }
 
     /// Sends a signal. The workflow keeps up to 1,024 signals that it has not received yet, in their order.
     ///
     /// - Throws: `invalid` if the workflow has ended, `overloaded` at that limit, or the errors of an update.
-    public func send<Value>(_ signal: Signal<Value>, _ value: Value) async throws {
-        try await journal.send(WireWriter.bytes(of: value), as: signal.name)
+    public func send<Value: Codable>(_ signal: Signal<Value>, _ value: Value) async throws {
+        try await ofExisting { try await journal.send(WireWriter.bytes(of: value), as: signal.name) }
     }
+
+    /// Sends a signal without a value, as ``send(_:_:)`` does.
+    public func send(_ signal: Signal<Void>) async throws { try await send(Signal<Bool>(signal.name), true) }
 
     /// Asks the workflow to fail with ``WorkflowError/cancelled``, and to undo its steps. It does nothing to a workflow that has ended.
     ///
-    /// A sleep, a wait for a signal and a wait for a retry end at once. A call or an attempt that has begun runs to its end.
-    public func cancel() async throws { try await journal.interrupt(with: .cancelled) }
+    /// A sleep, a wait for a signal and a wait for a retry end at once. A call that has begun runs to its end, and so may one more `perform`.
+    public func cancel() async throws { try await ofExisting { try await journal.interrupt(with: .cancelled) } }
 
     /// Lets a paused workflow continue. It does nothing in any other phase.
-    public func resume() async throws { try await journal.resume() }
+    public func resume() async throws { try await ofExisting { try await journal.resume() } }
 
     /// Forgets the workflow, and frees its ID. **A workflow that has not ended stops without undoing its steps.**
-    public func remove() async throws { try await journal.remove() }
+    public func remove() async throws { try await ofExisting { try await journal.remove() } }
+
+    /// Runs a call of the journal, and says in the workflow's terms if there is no journal.
+    private func ofExisting<Value>(_ call: () async throws -> Value) async throws -> Value {
+        do {
+            return try await call()
+        } catch let error as LockstepError where error.code == .noSuchActor {
+            throw LockstepError(
+                .noSuchActor,
+                "\"\(workflow.name)\" has no workflow \"\(journal.actorKey)\". Start it first, or check its ID.")
+        }
+    }
 }

@@ -43,6 +43,7 @@ extension Node {
     ///   - retention: The time for which a workflow that has ended keeps its result and its ID.
     ///   - body: The code of one workflow. It runs on one member, and from its beginning again after each wait or failure.
     /// - Throws: The errors of hosting an actor by key.
+    @discardableResult
     public func host<Input, Output>(
         _ workflow: Workflow<Input, Output>, placement: ReplicaPlacement = .replicas(3, atLeast: 1),
         options: GroupOptions = GroupOptions(),
@@ -51,6 +52,9 @@ extension Node {
         guard retention > .zero else {
             throw LockstepError(.invalidConfiguration, "`retention` is \(retention); it must be positive.")
         }
+        var options = options
+        // The journal then pauses the workflow, and its status names the crash.
+        options.failsCrashedEffects = true
         let run = { @Sendable [system = actorSystem] (request: WorkflowJournal.Effect, effect: EffectID) in
             let journals = WorkflowJournal.Sharded(try await Shards(workflow.name, hostedBy: system))
             let runner = try await WorkflowRunner(journals[request.workflow], as: effect)

@@ -33,6 +33,8 @@ struct PendingStep: Codable, Sendable {
     @Wire
     enum Wait: Codable, Sendable, Equatable {
         case call(EffectID)
+        /// The call has asked another workflow for its outcome.
+        case workflow(EffectID)
         case time
         case signal(String)
         case retry(failures: Int, error: String)
@@ -50,6 +52,10 @@ struct PendingStep: Codable, Sendable {
 enum StepAction: Codable, Sendable {
     /// Leaves an update of an actor, for the keys at some positions.
     case call(OutgoingCall, keys: [UInt64])
+    /// Starts another workflow.
+    case start(GroupID, id: String, input: [UInt8], timeLimit: Duration?)
+    /// Waits for the outcome of another workflow.
+    case awaitResult(of: GroupID, id: String, ownName: GroupID)
     /// Ends the runner, whose call has had no outcome for a while.
     case suspend
     case sleep(Duration)
@@ -59,6 +65,8 @@ enum StepAction: Codable, Sendable {
     case retry(error: String)
     /// Records an outcome that the runner has got itself.
     case end(EncodedOutcome)
+
+    var isSuspension: Bool { if case .suspend = self { true } else { false } }
 
     /// Makes one attempt at some work, and returns the request that records it.
     ///

@@ -46,6 +46,18 @@ distributed actor WorkflowJournal: ResultAware {
         let value: [UInt8]
     }
 
+    /// Another workflow that waits for this workflow's outcome.
+    @Wire
+    struct Parent: Codable, Sendable {
+        let name: GroupID
+        let id: String
+        /// The parent's ``Start/nonce``.
+        let nonce: UUID
+        let step: Int
+    }
+
+    /// The most workflows that wait for one workflow.
+    private static let parentsMax = 1024
     /// The most signals that wait for their workflow.
     private static let signalsMax = 1024
     /// The size after which a page gets no further record.
@@ -54,11 +66,12 @@ distributed actor WorkflowJournal: ResultAware {
     @Indexed private var phase = WorkflowStatus.Phase.running
     private var beginning: Start?
     private var input: [UInt8] = []
-    private var records: [StepRecord] = []
+    private var records = ReplicatedArray<StepRecord>()
     /// The number of steps that have ended, which outlives their records.
     private var stepCount = 0
     private var pending: PendingStep?
     private var signals: [SentSignal] = []
+    private var parents: [Parent] = []
     /// The effect that may add steps; nil while the workflow waits without a task.
     private var runner: EffectID?
     private var interruption: WorkflowError?
@@ -104,7 +117,7 @@ distributed actor WorkflowJournal: ResultAware {
         case .call: break
         // A runner is making an attempt, which may succeed.
         case .retry where runner != nil: break
-        case .time, .signal, .retry: endPendingStep(with: EncodedOutcome(thrown: error))
+        case .workflow, .time, .signal, .retry: endPendingStep(with: EncodedOutcome(thrown: error))
         }
     }
 
@@ -118,6 +131,9 @@ distributed actor WorkflowJournal: ResultAware {
     distributed func remove() {
         if let runner { cancel(runner) }
         if outcome == nil { publish(.removed) }
+        answerParents(
+            with: EncodedOutcome(
+                thrown: LockstepError(.noSuchActor, "The workflow \"\(key)\" was removed before it ended.")))
         delete()
     }
 
@@ -156,7 +172,7 @@ distributed actor WorkflowJournal: ResultAware {
         if index < records.count { return .ended(records[index]) }
         if pending == nil || pending?.id == id && pending?.failures != 0 { take(action, for: id) }
         if index < records.count { return .ended(records[index]) }
-        if case .call? = pending?.wait, case .call = action { return .calling(changeCursor) }
+        if case .call? = pending?.wait, !action.isSuspension { return .calling(changeCursor) }
         runner = nil
         return .stop
     }
@@ -172,11 +188,17 @@ distributed actor WorkflowJournal: ResultAware {
         self.outcome = outcome
         runner = nil
         input = []
-        records = []
+        records = ReplicatedArray()
+        if !signals.isEmpty {
+            context.logger.warning(
+                "a workflow has ended without receiving some signals",
+                metadata: ["workflow": "\(key)", "signals": "\(signals.count)"])
+        }
         signals = []
         cancelTimer("limit")
         timer("retention", after: retention).remove()
         publish(.ended(outcome))
+        answerParents(with: outcome)
     }
 
     /// - Parameter isStuck: True if the runner's code does not end. That runner may have been replaced already.
@@ -194,8 +216,35 @@ distributed actor WorkflowJournal: ResultAware {
     }
 
     func effectFailed(_ failure: EffectFailure) {
-        if pending?.wait == .call(failure.id) { endPendingStep(with: failure.outcome) }
+        if pending?.wait == .call(failure.id) || pending?.wait == .workflow(failure.id) {
+            endPendingStep(with: failure.outcome)
+        }
         if failure.id == runner { pause(because: "The workflow's code could not run: \(failure.reason)") }
+    }
+
+    // MARK: - For other journals
+
+    distributed func add(_ parent: Parent) throws {
+        guard parents.count < Self.parentsMax else {
+            throw LockstepError(
+                .overloaded,
+                "\(parents.count) workflows wait for \"\(key)\", which is the limit. Let that workflow send them signals."
+            )
+        }
+        parents.append(parent)
+        if let outcome { answerParents(with: outcome) }
+    }
+
+    distributed func childEnded(with outcome: EncodedOutcome, for parent: Parent) {
+        // A cancellation may have ended the wait.
+        if parent.nonce == begun.nonce, parent.step == records.count { endPendingStep(with: outcome) }
+    }
+
+    private func answerParents(with outcome: EncodedOutcome) {
+        for parent in parents {
+            call(WorkflowJournal.self, parent.name, key: parent.id).childEnded(with: outcome, for: parent)
+        }
+        parents = []
     }
 
     // MARK: - Steps
@@ -207,6 +256,12 @@ distributed actor WorkflowJournal: ResultAware {
         switch action {
         case .call(let call, let keys):
             pending = PendingStep(id: id, wait: .call(leave(call, keys: keys)))
+        case .start(let name, let workflow, let input, let timeLimit):
+            let start = call(WorkflowJournal.self, name, key: workflow).start(input, timeLimit: timeLimit)
+            pending = PendingStep(id: id, wait: .call(start))
+        case .awaitResult(let name, let workflow, let ownName):
+            let parent = Parent(name: ownName, id: key, nonce: begun.nonce, step: records.count)
+            pending = PendingStep(id: id, wait: .workflow(call(WorkflowJournal.self, name, key: workflow).add(parent)))
         case .suspend:
             break
         case .sleep(let duration):

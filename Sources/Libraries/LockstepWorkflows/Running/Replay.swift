@@ -26,6 +26,9 @@ struct Replay {
 
     private var records: [StepRecord]
     private var pending: PendingStep?
+    /// The number of steps of each kind among the first ``counted`` records.
+    private var counts: [String: Int] = [:]
+    private var counted = 0
     /// The number of steps that this run has passed.
     private(set) var position = 0
     /// The step that waits for the journal or for its work.
@@ -34,6 +37,8 @@ struct Replay {
     /// The number of refused steps.
     private(set) var refusals = 0
     var isUndoing = false
+    /// The answer that each patch has got, so that a workflow stays on one path.
+    var patches: [String: Bool] = [:]
 
     init(_ records: [StepRecord], pending: PendingStep?) {
         self.records = records
@@ -48,7 +53,15 @@ struct Replay {
 
     mutating func halt(_ reason: Stop) { if stop == nil { stop = reason } }
 
-    mutating func begin(_ step: StepID) -> Turn {
+    /// Returns the number of earlier steps of a kind. It stays the same when a release adds other steps.
+    mutating func occurrences(of step: StepID) -> Int {
+        for record in records[counted...] { counts[record.id.description, default: 0] += 1 }
+        counted = records.count
+        return counts[step.description, default: 0]
+    }
+
+    /// - Parameter isMarker: True for a step that only records a decision, and which therefore follows a cancellation too.
+    mutating func begin(_ step: StepID, isMarker: Bool) -> Turn {
         var step = step
         step.isUndo = isUndoing
         if let running {
@@ -58,7 +71,7 @@ struct Replay {
                         "The step \(step) has begun while \(running) was running. Await each step before the next step begins."
                 ))
         }
-        if let error = refusal() {
+        if let error = refusal(isMarker: isMarker) {
             refusals += 1
             return .refused(error)
         }
@@ -92,9 +105,9 @@ struct Replay {
         halt(.paused(reason: "The code has ended without step \(position + 1) of the journal, \(step). \(Self.advice)"))
     }
 
-    private func refusal() -> (any Error)? {
+    private func refusal(isMarker: Bool) -> (any Error)? {
         if stop != nil { return CancellationError() }
-        if isUndoing { return nil }
+        if isUndoing || isMarker { return nil }
         if position > 0, let interruption = records[position - 1].interruption { return interruption }
         guard position >= Self.stepsMax else { return nil }
         return LockstepError(

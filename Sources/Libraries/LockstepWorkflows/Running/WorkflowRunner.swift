@@ -26,6 +26,9 @@ final class WorkflowRunner: Sendable {
 
     var id: String { journal.actorKey }
 
+    /// The name under which the workflow is hosted.
+    var name: GroupID { journal.shards.id }
+
     /// Reads a journal. Returns nil if the effect is outdated.
     init?(_ journal: WorkflowJournal.KeyHandle, as effect: EffectID) async throws {
         var pages: [WorkflowJournal.Page] = []
@@ -57,7 +60,7 @@ final class WorkflowRunner: Sendable {
         // The closures refer to this runner.
         defer { undoing.withLock { $0 = [] } }
         do {
-            let input: Input = try journal.shards.referenceScope.value(in: input)
+            let input: Input = try scope.value(in: input)
             let result = await CallInterception.run(with: self) {
                 await self.result { try await body(input, Steps(runner: self)) }
             }
@@ -86,7 +89,11 @@ final class WorkflowRunner: Sendable {
         do {
             return .success(try await body())
         } catch {
-            replay.withLock { $0.isUndoing = true }
+            replay.withLock { replay in
+                // A view change or a removal has cancelled the task. The error then says nothing about the workflow.
+                if Task.isCancelled { replay.halt(.failed(error)) }
+                replay.isUndoing = true
+            }
             var errors: [String] = []
             while replay.withLock({ $0.stop == nil }), let undo = undoing.withLock({ $0.popLast() }) {
                 do { try await undo() } catch { errors.append("\(error)") }
@@ -103,11 +110,19 @@ final class WorkflowRunner: Sendable {
         return .paused(reason: "\(subject) of the workflow cannot be read or recorded: \(error)")
     }
 
+    /// The scope in which the results of steps are decoded.
+    var scope: ReferenceScope { journal.shards.referenceScope }
+
     func addUndo(_ undo: @escaping @Sendable () async throws -> Void) { undoing.withLock { $0.append(undo) } }
 
-    /// Returns true if the journal continues with another step.
-    func hasRecorded(otherStepThan step: StepID) -> Bool {
-        replay.withLock { $0.expected.map { $0.name != step.name } == true }
+    /// Returns false if the journal continues here with a step of an earlier release. Otherwise the journal gets a marker.
+    func isPatched(_ name: String) async throws -> Bool {
+        if let answer = replay.withLock({ $0.patches[name] }) { return answer }
+        let marker = StepID("patch \"\(name)\"")
+        let isPatched = replay.withLock { $0.expected == nil || $0.expected?.name == marker.name }
+        if isPatched { _ = try await step(marker, isMarker: true) { _ in .end(.result([])) } }
+        replay.withLock { $0.patches[name] = isPatched }
+        return isPatched
     }
 
     // MARK: - Steps
@@ -115,16 +130,18 @@ final class WorkflowRunner: Sendable {
     /// Returns the outcome of the next step.
     ///
     /// - Parameter act: Does this member's part of a step that has no outcome yet, and returns the request for the journal.
-    func step(_ step: StepID, _ act: (Attempt) async throws -> StepAction) async throws -> EncodedOutcome {
+    func step(_ step: StepID, isMarker: Bool = false, _ act: (Attempt) async throws -> StepAction) async throws
+        -> EncodedOutcome
+    {
         // The work of a step and the calls of the journal are not steps.
         guard CallInterception.current as? WorkflowRunner === self else {
-            throw LockstepError(
-                .invalid,
+            let reason =
                 "The step \(step) was begun inside `perform`, or outside the task of its workflow. Await it in the workflow's own code."
-            )
+            replay.withLock { $0.halt(.paused(reason: reason)) }
+            throw LockstepError(.invalid, reason)
         }
         return try await CallInterception.run(with: nil) {
-            switch replay.withLock({ $0.begin(step) }) {
+            switch replay.withLock({ $0.begin(step, isMarker: isMarker) }) {
             case .recorded(let outcome):
                 return outcome
             case .refused(let error):
@@ -132,7 +149,13 @@ final class WorkflowRunner: Sendable {
                 throw error
             case .new(let step, let index, let failures):
                 do {
-                    let action = try await act(Attempt(number: failures + 1, key: "\(nonce)/\(index)"))
+                    try Task.checkCancellation()
+                    // A first attempt leaves no record, so a release may put steps before it. Its key must not depend on its index.
+                    let kind = String(Array(step.description.utf8).digest, radix: 16)
+                    let key = "\(nonce)/\(kind)/\(replay.withLock { $0.occurrences(of: step) })"
+                    let action = try await act(Attempt(number: failures + 1, key: key))
+                    // A journal that waits for a retry would not take this runner's reason for a pause.
+                    if case .retry = action, replay.withLock({ $0.stop != nil }) { throw CancellationError() }
                     if let record = try await record(of: step, at: index, after: action),
                         replay.withLock({ $0.end(with: record) })
                     {
@@ -149,10 +172,13 @@ final class WorkflowRunner: Sendable {
 
     /// Returns the result of the step that has just ended, or throws its error.
     func value<Value: Decodable>(of outcome: EncodedOutcome) throws -> Value {
-        let scope = journal.shards.referenceScope
+        try value(of: outcome) { try NoResult() as? Value ?? WireReader.value(in: $0) }
+    }
+
+    func value<Value>(of outcome: EncodedOutcome, decode: ([UInt8]) throws -> Value) throws -> Value {
         let bytes = try scope.run { try outcome.value }
         do {
-            return try NoResult() as? Value ?? scope.value(in: bytes)
+            return try scope.run { try decode(bytes) }
         } catch {
             replay.withLock { replay in
                 let step = replay.previous.map { ", \($0)," } ?? ""
@@ -200,7 +226,7 @@ extension WorkflowRunner: CallInterceptor {
         async throws -> Value
     {
         // The calls of a `ClientAware` actor, such as those for locks, belong to the session of their caller.
-        guard let method = call.method, call.scope === journal.shards.referenceScope,
+        guard let method = call.method, call.scope === scope,
             !(call.type is any ClientAware.Type)
         else { throw refusal }
         let id = StepID("\(method.name) of \"\(call.actor)\"", digest: call.call.arguments.digest)
@@ -225,7 +251,7 @@ extension WorkflowRunner: CallInterceptor {
             .unsupported,
             """
             A workflow can record only the awaited updates and queries of its own node's handles and references. Put a pipeline, a batch, a wait, a \
-            page, a lock or a client's call inside `steps.perform`.
+            page, a lock or a client's call inside `steps.perform`, and await another workflow with `steps.result`.
             """)
     }
 }

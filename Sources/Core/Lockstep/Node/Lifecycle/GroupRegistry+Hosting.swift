@@ -43,6 +43,7 @@ extension GroupRegistry {
                 try await perform(try scope.value(in: effect), id)
             }
             worker.concurrency = options.effectConcurrency
+            worker.failsCrashedEffects = options.failsCrashedEffects
             worker.crashes = pollers.log.map {
                 EffectCrashes(of: group, on: $0.store.disk, build: options.build ?? lockstep_build_id())
             }

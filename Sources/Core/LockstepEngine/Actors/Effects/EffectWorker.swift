@@ -12,6 +12,8 @@ package struct EffectWorker: Sendable {
     package var concurrency = GroupOptions().effectConcurrency
     /// True if the group's actor is ``ResultAware``.
     package var wantsResults = false
+    /// See ``GroupOptions/failsCrashedEffects``.
+    package var failsCrashedEffects = false
     /// Nil on a node without a data directory.
     package var crashes: EffectCrashes?
     package let logger: Logger
@@ -49,7 +51,8 @@ package struct EffectWorker: Sendable {
             await report(DoneEffect(place: attempt.place))
         } catch {
             guard !Task.isCancelled else { return nil }
-            guard attempt.number == attemptsMax else { return error }
+            let hasCrashed = (error as? LockstepError)?.code == .replicaCrashed
+            guard attempt.number == attemptsMax || hasCrashed && failsCrashedEffects else { return error }
             let failure = String(decoding: "\(error)".utf8.prefix(512), as: UTF8.self)
             await report(DoneEffect(place: attempt.place, failure: failure))
         }

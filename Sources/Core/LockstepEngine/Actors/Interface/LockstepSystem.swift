@@ -69,6 +69,7 @@ public final class LockstepSystem: DistributedActorSystem {
         var passedKeys: PendingKeys?
         var wasContextRead = false
         var awaitedKey: UInt64?
+        var hasWaited = false
         var lastChanges = ChangeFeed.LastChanges()
         var phase = Phase.outside
         var origin = CallOrigin.task
@@ -208,6 +209,18 @@ public final class LockstepSystem: DistributedActorSystem {
     package var awaitedKey: UInt64? {
         get { running.value.awaitedKey }
         set { running.value.awaitedKey = newValue }
+    }
+
+    /// True if the running query has waited for its key, and the key has had no news since then but those of the last update.
+    package var hasWaited: Bool {
+        get { running.value.hasWaited }
+        set { running.value.hasWaited = newValue }
+    }
+
+    /// Ends the waits for the news of a key.
+    package func wakeWatchers(of key: UInt64) {
+        // No waiter looks at a replica between the updates of a replay.
+        if isReplaying { waiters?.dismissParked(of: key...key) } else { waiters?.wake(key) }
     }
 
     /// True if ``context`` was read since this was last set to false.

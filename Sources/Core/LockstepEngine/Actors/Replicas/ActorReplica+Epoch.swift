@@ -109,7 +109,7 @@ extension ActorReplica {
         audit.forgetHashes()
         comparison.noteReplacedState()
         queue.changes.begin(after: system.lastCursor)
-        queue.waiters.wake(0...UInt64.max)
+        queue.waiters.dismissParked()
         // A task may have waited through a refill or a recovery, for an update that the new state contains.
         instance.noteChange()
     }

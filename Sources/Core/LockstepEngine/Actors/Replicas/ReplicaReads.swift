@@ -155,23 +155,46 @@ final class ReplicaReads<Actor: ReplicatedActor>: QueryRunner, LeasedReadRunner 
         }
     }
 
-    /// Runs a query again when its key has news. If the wait ends for another reason, the caller gets the query's first answer.
+    /// Runs a query again when its key has news, or its time is over. If the replica ends the wait, the caller gets the query's first answer.
     private func park(_ call: MemberCall, _ query: EncodedCall, until key: UInt64, otherwise first: EncodedAnswer) {
-        let waiter = StateWaiter { actor, reply in
-            guard let actor = actor as? Actor else { preconditionFailure("a waiter must look at its own replica") }
-            reply.succeed(actor.inIsolation { $0.run(query) }.answer)
+        let waiter = StateWaiter { actor, reply in reply.succeed(ReplicaReads.runAfterWait(query, on: actor)) }
+        guard let number = queue.waiters.park(waiter, until: key) else {
+            return call.refuse("The replica has ended, or too many watchers wait for it. Ask another member.")
         }
         let timeout = min(.nanoseconds((call.deadline - now()) / 2), Self.waitMax)
-        guard let alarm = queue.waiters.park(waiter, until: key, within: timeout) else {
-            return call.refuse("The replica has ended, or too many watchers wait for it. Ask another member.")
+        let alarm = Task(executorPreference: globalConcurrentExecutor) { [queue] in
+            try await sleep(for: timeout)
+            defer {
+                queue.waiters.unpark(number, of: key)
+                waiter.reply.fail(CancellationError())
+            }
+            // The waiter stays parked until the replica's thread looks, so that no update comes in between.
+            let last = StateWaiter { actor, reply in
+                if queue.waiters.unpark(number, of: key) {
+                    reply.succeed(ReplicaReads.runAfterWait(query, on: actor))
+                } else {
+                    reply.fail(CancellationError())
+                }
+            }
+            let asked = PendingReply(onCancel: .ends)
+            queue.ask(OutgoingQuery(content: .wait(last), way: .local, deadline: call.deadline, reply: asked))
+            try await asked.value(as: Void.self)
+            waiter.reply.succeed(try await last.reply.value(as: EncodedAnswer.self))
         }
         waiter.reply.whenAnswered { [reply = waiter.reply, hidden = queue.hidden] in
             defer { alarm.cancel() }
             // An error only says that the wait has ended without news.
-            if let answer: EncodedAnswer = try? reply.outcome() { return call.reply(.answered(answer)) }
+            if let answer = try? reply.outcome(as: EncodedAnswer.self) { return call.reply(.answered(answer)) }
             // The thread that ends a wait may hold locks that the reply needs.
             Task { Self.give(first, to: call, hidden) }
         }
+    }
+
+    private static func runAfterWait(_ query: EncodedCall, on actor: AnyObject) -> EncodedAnswer {
+        guard let actor = actor as? Actor else { preconditionFailure("a waiter must look at its own replica") }
+        actor.actorSystem.hasWaited = true
+        defer { actor.actorSystem.hasWaited = false }
+        return actor.inIsolation { $0.run(query) }.answer
     }
 
     /// The longest wait of a query for news. The replica does not learn that a watcher has gone.
@@ -293,12 +316,15 @@ final class ReplicaReads<Actor: ReplicatedActor>: QueryRunner, LeasedReadRunner 
         case .call(let payload):
             if attempt(payload, query.content, outcome) { query.reply.answer(like: outcome) }
         case .asked(let call):
+            // A watcher's answer has a cursor, which pending updates would pass.
+            guard call.mode == nil else { return }
             let trial = MemberCall(
                 caller: call.caller, group: call.group, view: call.view, way: call.way, mode: call.mode,
                 deadline: call.deadline,
                 payload: call.payload, reply: { outcome.succeed($0) })
             // The outcome is never an error, because a `MemberReply` has its own failures.
-            guard attempt(call.payload, .asked(trial), PendingReply()), let reply: MemberReply = try? outcome.outcome()
+            guard attempt(call.payload, .asked(trial), PendingReply()),
+                let reply = try? outcome.outcome(as: MemberReply.self)
             else { return }
             call.reply(reply)
             query.reply.succeed(())

@@ -65,9 +65,9 @@ package final class StateWaiters: Sendable {
 
     /// Adds a waiter that costs nothing until its key is woken.
     ///
-    /// - Returns: The task that fails the waiter's reply after `timeout`; nil if the waiter was not added.
-    func park(_ waiter: StateWaiter, until key: UInt64, within timeout: Duration) -> Task<Void, any Error>? {
-        let number = state.withLock { state -> Int? in
+    /// - Returns: The waiter's number; nil if the waiter was not added.
+    func park(_ waiter: StateWaiter, until key: UInt64) -> Int? {
+        state.withLock { state in
             guard state.failure == nil, state.parkedCount < CallLimit.waitingMax else { return nil }
             state.parkedEver += 1
             state.parkedCount += 1
@@ -75,38 +75,34 @@ package final class StateWaiters: Sendable {
             hasAnyParked.store(true, ordering: .relaxed)
             return state.parkedEver
         }
-        guard let number else { return nil }
-        return Task(executorPreference: globalConcurrentExecutor) {
-            try await sleep(for: timeout)
-            self.state.withLock { state in
-                if state.parked[key]?.removeValue(forKey: number) != nil { state.parkedCount -= 1 }
-                if state.parked[key]?.isEmpty == true { state.parked[key] = nil }
-                self.hasAnyParked.store(state.parkedCount > 0, ordering: .relaxed)
-            }
-            waiter.reply.fail(CancellationError())
+    }
+
+    /// Removes a parked waiter; returns false if it was woken or dismissed.
+    @discardableResult
+    func unpark(_ number: Int, of key: UInt64) -> Bool {
+        state.withLock { state in
+            guard state.parked[key]?.removeValue(forKey: number) != nil else { return false }
+            if state.parked[key]?.isEmpty == true { state.parked[key] = nil }
+            state.parkedCount -= 1
+            hasAnyParked.store(state.parkedCount > 0, ordering: .relaxed)
+            return true
         }
     }
 
     /// Lets the waiters of a key look at the state after the running update.
-    package func wake(_ key: UInt64) {
-        if hasParked { state.withLock { wake([key], in: &$0) } }
+    func wake(_ key: UInt64) {
+        guard hasParked else { return }
+        state.withLock { state in
+            guard state.parked[key] != nil else { return }
+            state.waiters += takeParked(of: [key], in: &state)
+            hasAny.store(true, ordering: .relaxed)
+        }
     }
 
-    /// Lets the waiters of a range of keys look at the state after the running update.
-    package func wake(_ keys: ClosedRange<UInt64>) {
-        if hasParked { state.withLock { wake($0.parked.keys.filter(keys.contains), in: &$0) } }
-    }
-
-    private func wake(_ keys: [UInt64], in state: inout State) {
-        let woken = takeParked(of: keys, in: &state)
-        guard !woken.isEmpty else { return }
-        state.waiters += woken
-        hasAny.store(true, ordering: .relaxed)
-    }
-
-    /// Ends the waits for the news of keys, because this replica may get no news any more.
-    func dismissParked() {
-        for waiter in state.withLock({ takeParked(of: Array($0.parked.keys), in: &$0) }) {
+    /// Fails the waiters of some keys, whose news this replica may miss from now on.
+    package func dismissParked(of keys: ClosedRange<UInt64> = 0...UInt64.max) {
+        guard hasParked else { return }
+        for waiter in state.withLock({ takeParked(of: $0.parked.keys.filter(keys.contains), in: &$0) }) {
             waiter.reply.fail(CancellationError())
         }
     }
