@@ -20,7 +20,10 @@ struct Example: Sendable, CustomTestStringConvertible {
             ].map { try Article($0, of: "Libraries/LockstepCoordination") }
             + [Article("LockstepCollections.md", of: "Core/LockstepCollections")]
             + [Article("ActorsByKey.md", of: "Libraries/LockstepShards")]
-            + ["LockstepByzantine", "LockstepCollectives", "LockstepShards", "LockstepStorage", "LockstepTesting", "LockstepWorkflows"]
+            + [
+                "LockstepByzantine", "LockstepCollectives", "LockstepShards", "LockstepStorage", "LockstepTesting",
+                "LockstepWorkflows",
+            ]
             .map { try Article("\($0).md", of: "Libraries/\($0)") }
             + ["LockstepFiles", "LockstepPipelines", "LockstepStore", "LockstepStreams"]
             .map { try Article("\($0).md", of: "Services/\($0)") }
