@@ -68,11 +68,11 @@ private enum Reminding {
 
 @Suite("Two builds that run side by side", .timeLimit(.minutes(2)))
 struct SideBySideTests {
-    /// Returns the value of a call; nil if the replica was refilled while the call ran.
+    /// Returns the value of a call; nil if the replica was stopped or refilled while the call ran.
     private func unlessRefilled<Value>(_ call: () async throws -> Value) async throws -> Value? {
         do {
             return try await call()
-        } catch let error as LockstepError where [.outcomeUnknown, .notExecuted].contains(error.code) {
+        } catch let error as LockstepError where [.outcomeUnknown, .notExecuted, .notReplica].contains(error.code) {
             return nil
         }
     }
