@@ -86,7 +86,7 @@ struct ActorReader {
         actor.migrations = members.migrations
         checkAccess()
         checkLevel()
-        checkMigratedMaps()
+        checkMigratedVariables()
         checkObservers()
         if let key = attribute.spelledKey {
             for diagnostic in KeyedActorDiagnostics(declaration, key: key).all { report(diagnostic) }
@@ -234,7 +234,7 @@ extension ActorReader {
             name: name.text, oldName: variable.attributes.renamedFrom, index: propertyCount, place: place(name),
             isConstant: variable.isConstant,
             isObserved: binding.accessorBlock != nil, isKeyedMap: binding.isKeyedMap,
-            migrations: binding.isKeyedMap || actor.keyType != nil ? variable.migrations : [], keyType: binding.keyType)
+            migrations: variable.migrations, keyType: binding.keyType)
         if property.isObserved { observedNames.append(name) }
         let isRenamed = property.oldName != nil
         if let other = labels.updateValue(isRenamed, forKey: property.label), other || isRenamed {

@@ -46,6 +46,7 @@ extension ActorDescription {
         var items =
             methods.flatMap { $0.lines(\.schemaItem) } + properties.flatMap { $0.lines { [$0.schemaItem] } }
             + ofShards("LockstepShards.Shard.describe(Sharded.keyedMaps, to: &schema)")
+        items += properties.flatMap { $0.lines { $0.migrationItems(inside: name) } }
         items += migrations.flatMap { $0.lines { ["schema.add(migrationTo: \($0.level))"] } }
         items += ActorStateExpansion(actor: self).schemaItems
         items += calledActors.map { "schema.add(called: \($0))" }

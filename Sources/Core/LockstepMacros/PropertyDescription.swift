@@ -15,7 +15,7 @@ struct PropertyDescription {
     /// True if assigning it runs code of the user's.
     let isObserved: Bool
     let isKeyedMap: Bool
-    /// The migrations of a keyed map or of a variable of an actor by key, the latest first.
+    /// The migrations of the property, the latest first.
     let migrations: [MigratedDescription]
     /// The key type of a keyed map, as spelled.
     var keyType: String?

@@ -28,7 +28,13 @@ extension ActorDescription {
     var readStateMember: String {
         let level = ["try reader.check(level: \(level))"]
         let migratedMaps = ofShards("try self.lockstepShard.migrate(Sharded.keyedMaps, in: &reader)")
-        let migrated = migrations.flatMap { migration in migration.lines { [$0.running] } }
+        let levels =
+            migrations.flatMap(\.elements).map(\.level)
+            + properties.flatMap(\.elements).flatMap(\.migrations).map(\.level)
+        let migrated = Set(levels).sorted().flatMap { level in
+            properties.flatMap { property in property.lines { $0.migrating(to: level, inside: name) } }
+                + migrations.flatMap { migration in migration.lines { $0.level == level ? [$0.running] : [] } }
+        }
         let read = properties.flatMap { property in property.lines { [$0.reading] } }
         let readShard = ofShards("let shard = try self.lockstepShard.readState(from: reader)")
         let restoreShard = ofShards("self.lockstepShard.restore(shard, in: self)")

@@ -52,18 +52,15 @@ public macro Creates() = #externalMacro(module: "LockstepMacros", type: "Creates
 @attached(peer)
 public macro Indexed() = #externalMacro(module: "LockstepMacros", type: "IndexedMacro")
 
-/// Marks a method of a replicated actor that runs in the shard of its keys. An actor with such a method can be hosted in shards.
+/// Names the further keys that a method of an actor by key uses. The method runs once and atomically, wherever those actors are.
 ///
 /// ```swift
-/// @Keyed(by: "payer", "payee")
-/// distributed func transfer(_ amount: Int, from payer: String, to payee: String) {
-///     balances[payer, default: 0] -= amount
-///     balances[payee, default: 0] += amount
+/// @Keyed(by: "payee")
+/// distributed func pay(_ amount: Int, to payee: String) {
+///     balance -= amount
+///     withActor(payee) { $0.balance += amount }
 /// }
 /// ```
-///
-/// The method may use exactly these keys of the actor's ``KeyedMap`` properties. If the keys are in different shards, the method
-/// still runs once, atomically. In a ``KeyedActor``, the keys name the other actors that the method uses.
 ///
 /// - Parameter parameters: The names of the parameters that are keys. Each has a ``ShardKey`` type, or is a sequence of such keys.
 @attached(peer)
@@ -72,26 +69,6 @@ public macro Keyed(by parameters: String...) = #externalMacro(module: "LockstepM
 /// Marks a stored property of a sharded actor of which each shard has its own value, such as a counter of calls.
 ///
 /// The property is replicated within its shard. It does not move with any key, so a new shard begins with the initial value.
+@_documentation(visibility: internal)
 @attached(peer)
 public macro PerShard() = #externalMacro(module: "LockstepMacros", type: "PerShardMacro")
-
-/// Marks a ``KeyedMap``, or a variable of a ``KeyedActor``, whose values had another type or meaning, under another name, before a level of the actor.
-///
-/// ```swift
-/// @Migrated(from: "euros", at: 2, up: { (euros: Int) in euros * 100 }, down: { $0 / 100 })
-/// private var cents = KeyedMap<String, Int>()
-/// ```
-///
-/// Each old value passes through `up`, whether it comes from a snapshot, from the log or from another shard. Keep the attribute in all
-/// later releases. A further migration is a further attribute, whose `up` takes the result of the earlier `up`.
-///
-/// - Parameters:
-///   - formerName: The map's name before the migration.
-///   - level: The level of the first release that has the new name.
-///   - up: Turns an old value into a new value. It must give the same result on every member.
-///   - down: The inverse of `up`. While a member runs an earlier release, entries travel in the old form. Without `down`, `host` refuses
-///     to run beside such a member, so the upgrade needs a restart of all members.
-@attached(peer)
-public macro Migrated<Old: Codable & Sendable, New: Codable & Sendable>(
-    from formerName: String, at level: Int, up: (Old) -> New, down: ((New) -> Old)? = nil
-) = #externalMacro(module: "LockstepMacros", type: "MigratedMacro")

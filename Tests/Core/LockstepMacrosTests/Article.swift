@@ -28,10 +28,14 @@ struct Article: Sendable {
 
     /// Reads an article of the documentation of a module, which is given by its folder in `Sources`.
     init(_ name: String, of module: String) throws {
-        let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent(
-            "../../../Sources/\(module)/Documentation.docc"
-        )
-        let text = try String(contentsOf: folder.appendingPathComponent(name), encoding: .utf8)
+        try self.init(name, in: "Sources/\(module)/Documentation.docc")
+    }
+
+    /// Reads a document in a folder of the project.
+    init(_ name: String, in folder: String) throws {
+        let file = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent(
+            "../../../\(folder)/\(name)")
+        let text = try String(contentsOf: file, encoding: .utf8)
         self.init(name: name, text: text)
     }
 

@@ -19,7 +19,10 @@ struct Example: Sendable, CustomTestStringConvertible {
                 "SharedValues.md",
             ].map { try Article($0, of: "Libraries/LockstepCoordination") }
             + [Article("LockstepCollections.md", of: "Core/LockstepCollections")]
-            + [Article("ActorsByKey.md", of: "Libraries/LockstepShards")]
+            + [
+                Article("ActorsByKey.md", of: "Libraries/LockstepShards"),
+                Article("keyed-maps.md", in: "docs/internals"),
+            ]
             + [
                 "LockstepByzantine", "LockstepCollectives", "LockstepShards", "LockstepStorage", "LockstepTesting",
                 "LockstepWorkflows",

@@ -7,11 +7,11 @@ private struct Profile: Codable, StoreValue, Equatable { let name: String }
 
 /// Records the changes of a trigger.
 @Replicated
-distributed actor ChangeLog {
+distributed actor ChangeLog: KeyChangeReceiver {
     private var values: [String: [Int]] = [:]
     private var count = 0
 
-    distributed func note(_ change: KeyChange) throws {
+    distributed func receive(_ change: KeyChange) throws {
         values[change.key, default: []].append(try change.value() ?? -1)
         count += 1
     }
@@ -147,8 +147,7 @@ struct NamespaceTests {
     func triggers() async throws {
         try await withStore(shards: 2) { store in
             let logs = try await hostEverywhere("log", on: store.nodes) { ChangeLog(actorSystem: $0) }
-            let callback = try Callback<KeyChange>(ChangeLog.self, in: "log", method: "note(_:)")
-            try await store.namespaces[0].addTrigger("log", prefix: "k", calling: callback)
+            try await store.namespaces[0].addTrigger("log", prefix: "k", calling: logs[0])
             let resize = Task { [namespace = store.namespaces[1]] in try await namespace.resize(toShards: 5) }
             let keys = (0..<6).map { "k\($0)" }
             for value in stride(from: 0, to: 100, by: 2) {
@@ -166,7 +165,7 @@ struct NamespaceTests {
 
     @Test("A callback must name an update that takes its argument")
     func wrongCallbacks() {
-        #expect(throws: LockstepError.self) { try Callback<Int>(ChangeLog.self, in: "log", method: "note(_:)") }
+        #expect(throws: LockstepError.self) { try Callback<Int>(ChangeLog.self, in: "log", method: "receive(_:)") }
         #expect(throws: LockstepError.self) { try Callback<Int>(ChangeLog.self, in: "log", method: "all(after:)") }
     }
 }

@@ -89,11 +89,11 @@ extension RecordStream {
 
 /// Records the events of a stream.
 @Replicated
-distributed actor Ledger {
+distributed actor Ledger: StreamReceiver {
     private var events: [Int: [String]] = [:]
     private var count = 0
 
-    distributed func note(_ delivery: StreamDelivery) {
+    distributed func receive(_ delivery: StreamDelivery) {
         events[delivery.partition, default: []].append(delivery.event(as: Int.self).text)
         count += 1
     }
@@ -529,13 +529,13 @@ struct StreamTests {
             let ledger = try await cluster.host("ledger") { Ledger(actorSystem: $0) }
             var stream = try await host()
             var places = try await stream.append(contentsOf: (0..<700).map { ("\($0)", $0) })
-            try await stream.addConsumer("ledger", calling: Callback(Ledger.self, in: "ledger", method: "note(_:)"))
+            try await stream.addConsumer("ledger", calling: ledger["b"])
             try await stream.streams.expectInvariants()
             try await cluster.crash(["a"])
             places += try await stream.append(contentsOf: (700..<1400).map { ("\($0)", $0) })
             try await cluster.restart()
             stream = try await host()
-            try await stream.addConsumer("ledger", calling: Callback(Ledger.self, in: "ledger", method: "note(_:)"))
+            try await stream.addConsumer("ledger", calling: ledger["b"])
             places.append(try await stream.append(1400))
             try await stream.streams.expectInvariants()
             let expected = Dictionary(grouping: places.enumerated(), by: \.element.partition).mapValues {
@@ -544,7 +544,7 @@ struct StreamTests {
             #expect(try await ledger["c"].group.wait(timeout: .seconds(60)) { $0.all(after: 1401) } == expected)
             // A removed consumer has lost its positions, so it begins again.
             try await stream.removeConsumer("ledger")
-            try await stream.addConsumer("ledger", calling: Callback(Ledger.self, in: "ledger", method: "note(_:)"))
+            try await stream.addConsumer("ledger", calling: ledger["b"])
             let twice = expected.mapValues { $0 + $0 }
             #expect(try await ledger["c"].group.wait(timeout: .seconds(60)) { $0.all(after: 2802) } == twice)
             try await stream.streams.expectInvariants()

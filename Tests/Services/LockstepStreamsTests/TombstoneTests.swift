@@ -33,7 +33,7 @@ struct TombstoneTests {
             let stream = try await streams.stream("a", of: Int?.self, retention: .compacted)
             try await stream.append(0, key: "gone")
             // No member hosts the actor, so its first call stays in the outbox, and the later records wait in the stream.
-            try await stream.addConsumer("ledger", calling: Callback(Ledger.self, in: "ledger", method: "note(_:)"))
+            try await stream.addConsumer("ledger", through: Callback(Ledger.self, in: "ledger", method: "receive(_:)"))
             try await eventually {
                 try await streams.coordinator.actor(.init(stream: stream.topic.number, name: "ledger"))?.inFlight == 1
             }
@@ -96,16 +96,16 @@ struct TombstoneTests {
         try await withCluster(of: 1) { nodes in
             let stream = try await streamWithExpiredTombstone(on: nodes)
             let start = StreamStart.offsets([0: 1])
-            let callback = try Callback<StreamDelivery>(Ledger.self, in: "ledger", method: "note(_:)")
+            let callback = try Callback<StreamDelivery>(Ledger.self, in: "ledger", method: "receive(_:)")
             let refusal = StreamError.tombstonesExpired(after: 1, partition: 0)
             await #expect(throws: refusal) { try await stream.consume(in: "g", from: start) { _ in throw Reached() } }
-            await #expect(throws: refusal) { try await stream.addConsumer("ledger", from: start, calling: callback) }
+            await #expect(throws: refusal) { try await stream.addConsumer("ledger", from: start, through: callback) }
 
             for start in [.earliest, start] {
                 await #expect(throws: Reached.self) {
                     try await stream.consume(in: "g", from: start) { _ in throw Reached() }
                 }
-                try await stream.addConsumer("ledger", from: start, calling: callback)
+                try await stream.addConsumer("ledger", from: start, through: callback)
             }
         }
     }
@@ -136,7 +136,7 @@ struct TombstoneTests {
         try await withCluster(of: 1) { nodes in
             let stream = try await streamWithExpiredTombstone(on: nodes)
             let ledger = try await nodes[0].host("ledger") { Ledger(actorSystem: $0) }
-            let callback = try Callback<StreamDelivery>(Ledger.self, in: "ledger", method: "note(_:)")
+            let callback = try Callback<StreamDelivery>(Ledger.self, in: "ledger", method: "receive(_:)")
             try await stream.streams.coordinator.addActor(
                 .init(stream: stream.topic.number, name: "ledger"), to: "a", callback, offsets: [0: 1],
                 givenOffsets: [0: 1])

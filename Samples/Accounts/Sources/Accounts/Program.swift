@@ -43,27 +43,27 @@ struct Program {
         _ = try await node.host(
             "accounts", shards: 8, placement: .replicas(3), options: .init(durability: .everyMember)
         ) {
-            Accounts(actorSystem: $0)
+            Account(actorSystem: $0)
         }
         try await node.run()
     }
 
-    static func connect() async throws -> Accounts.Sharded {
+    static func connect() async throws -> Account.Sharded {
         let configuration =
             getenv("LOCKSTEP_CLUSTER") == nil
             ? ClientConfiguration(cluster: "accounts") : try NodeSettings().clientConfiguration()
-        return try await Client.connect(configuration).shards(Accounts.self, "accounts")
+        return try await Client.connect(configuration).shards(Account.self, "accounts")
     }
 
-    static func open(_ accounts: Accounts.Sharded) async throws {
+    static func open(_ accounts: Account.Sharded) async throws {
         var calls: [Call<Void>] = []
-        for number in numbers { calls.append(try await accounts.pipeline.open(number, with: 100)) }
+        for number in numbers { calls.append(try await accounts[number].pipeline.open(with: 100)) }
         for call in calls { try await call.value }
         try await audit(accounts)
     }
 
     /// Makes sixteen transfers at a time, and reports their number each second. Any error but a refusal ends the program.
-    static func transfer(for seconds: Int, in accounts: Accounts.Sharded) async throws {
+    static func transfer(for seconds: Int, in accounts: Account.Sharded) async throws {
         for _ in 0..<seconds {
             var made = 0
             var refused = 0
@@ -71,9 +71,8 @@ struct Program {
             while .now < end {
                 var calls: [Call<Void>] = []
                 for _ in 0..<16 {
-                    calls.append(
-                        try await accounts.pipeline.transfer(
-                            .random(in: 1...20), from: .random(in: numbers), to: .random(in: numbers)))
+                    let payer = accounts[.random(in: numbers)]
+                    calls.append(try await payer.pipeline.pay(.random(in: 1...20), to: .random(in: numbers)))
                 }
                 for call in calls {
                     do {
@@ -89,10 +88,10 @@ struct Program {
     }
 
     /// Opens further accounts without money, and prints the time of each answer. So an audit shows which of them a mirror has lost.
-    static func enrol(in accounts: Accounts.Sharded) async throws {
-        let first = try await accounts.all.count().reduce(0, +)
+    static func enrol(in accounts: Account.Sharded) async throws {
+        let first = try await accounts.count
         for number in first... {
-            try await accounts.open(number, with: 0)
+            try await accounts[number].open(with: 0)
             var time = timeval()
             gettimeofday(&time, nil)
             print("\(number + 1) accounts at \(Double(time.tv_sec) + Double(time.tv_usec) / 1e6)")
@@ -102,10 +101,9 @@ struct Program {
     }
 
     /// Counts the money in one query of all accounts, which is exact while transfers go on.
-    static func audit(_ accounts: Accounts.Sharded) async throws {
-        let money = try await accounts.money(in: Array(numbers))
-        let counts = try await accounts.all.count()
-        print(
-            "The total is \(money), in \(counts.reduce(0, +)) accounts and \(try await accounts.shards.count) shards.")
+    static func audit(_ accounts: Account.Sharded) async throws {
+        let money = try await accounts[0].money(togetherWith: Array(numbers.dropFirst()))
+        let count = try await accounts.count
+        print("The total is \(money), in \(count) accounts and \(try await accounts.shards.count) shards.")
     }
 }

@@ -10,10 +10,10 @@ struct Unreadable: Error, Codable { let gap: Gap }
 
 /// Adds up the prices of the orders. The stream calls it once for each record, whichever client has written the record.
 @Replicated
-distributed actor Revenue {
+distributed actor Revenue: StreamReceiver {
     private var sum = 0
 
-    distributed func add(_ delivery: StreamDelivery) throws {
+    distributed func receive(_ delivery: StreamDelivery) throws {
         switch delivery.event(as: Order.self) {
         case .record(let order): sum &+= Int(order.value.price)
         // The node logs the error, and the next record follows.
@@ -39,15 +39,15 @@ enum Orders {
         let streams = try await node.streams()
         let orders = try await streams.stream(
             "orders", of: Order.self, partitions: 4, retention: Retention(bytes: 10 << 20))
-        try await orders.addConsumer("revenue", calling: Callback(Revenue.self, in: "revenue", method: "add(_:)"))
+        try await orders.addConsumer("revenue", calling: revenue)
         let server = try await KafkaServer(
             serving: streams, on: node, PortConfiguration(listen: NodeAddress("127.0.0.1", port: port)))
         Task {
             var last: Int?
             while true {
-                let shown = last
-                last = try await revenue.group.wait(timeout: .seconds(86_400)) {
-                    $0.total() == shown ? nil : $0.total()
+                last = try await revenue.wait(timeout: .seconds(86_400)) {
+                    let total = try await $0.total()
+                    return total == last ? nil : total
                 }
                 print("The revenue is \(last ?? 0).")
             }

@@ -8,11 +8,11 @@ struct Profile: Codable, StoreValue {
 
 /// Counts the users of each city. A trigger calls it for each change of a profile, whichever client has made the change.
 @Replicated
-distributed actor Census {
+distributed actor Census: KeyChangeReceiver {
     private var cities = ReplicatedMap<String, String>()
     private var counts = ReplicatedSortedMap<String, Int>()
 
-    distributed func note(_ change: KeyChange) {
+    distributed func receive(_ change: KeyChange) {
         if let former = cities[change.key] { counts[former, default: 0] -= 1 }
         cities[change.key] = try? change.value(as: Profile.self)?.city
         if let city = cities[change.key] { counts[city, default: 0] += 1 }
@@ -37,16 +37,15 @@ enum Profiles {
             Census(actorSystem: $0)
         }
         let store = try await node.namespace()
-        try await store.addTrigger(
-            "census", prefix: "user:", calling: Callback(Census.self, in: "census", method: "note(_:)"))
+        try await store.addTrigger("census", prefix: "user:", calling: census)
         let server = try await RedisServer(
             serving: store, on: node, .init(listen: NodeAddress("127.0.0.1", port: port)))
         Task {
             var last: String?
             while true {
-                let shown = last
-                last = try await census.group.wait(timeout: .seconds(86_400)) {
-                    $0.summary() == shown ? nil : $0.summary()
+                last = try await census.wait(timeout: .seconds(86_400)) {
+                    let summary = try await $0.summary()
+                    return summary == last ? nil : summary
                 }
                 print("The census is: \(last ?? "")")
             }

@@ -2,14 +2,9 @@ import Lockstep
 
 @Replicated(level: 2)
 distributed actor Journal {
+    @Migrated(from: "text", at: 2, up: { (text: String) in text.split(separator: "\n").map(String.init) })
     private var lines: [String] = []
     private var authors: [Int: String] = [:]
-
-    @Migration(to: 2)
-    private static func linesForText(_ state: inout SavedState) throws {
-        let text = try state.read("text", as: String.self) ?? ""
-        try state.write(text.split(separator: "\n").map(String.init), named: "lines")
-    }
 
     /// Returns the group's level.
     distributed func append(_ line: String) -> Int {

@@ -27,7 +27,7 @@ package struct Cashier: Sendable {
             logger.info("this member charges the cards")
             while true {
                 // After an idle hour the wait times out, and `lead` stands for election again.
-                let payment: Payment = try await payments.group.wait(timeout: .seconds(3600)) { $0.next() }
+                let payment: Payment = try await payments.wait(timeout: .seconds(3600)) { try await $0.next() }
                 try await payments.settle(payment.id, isPaid: outcome(of: payment))
             }
         }

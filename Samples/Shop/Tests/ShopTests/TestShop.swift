@@ -37,7 +37,7 @@ struct TestShop {
     /// Settles the next payment in place of a cashier, and returns that payment.
     @discardableResult
     func settleNext(isPaid: Bool) async throws -> Payment {
-        let payment: Payment = try await payments["a"].group.wait { $0.next() }
+        let payment: Payment = try await payments["a"].wait { try await $0.next() }
         try await payments["a"].settle(payment.id, isPaid: isPaid)
         try await finishCalls()
         return payment

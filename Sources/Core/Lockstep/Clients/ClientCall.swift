@@ -58,7 +58,7 @@ package final class ClientCall: @unchecked Sendable {
 
     /// True for a query that the member may keep until it has news.
     var isWaitingQuery: Bool {
-        if case .ask(let question) = content { question.mode == .waiting } else { false }
+        if case .ask(let question) = content { question.mode?.mayWait == true } else { false }
     }
 
     /// The size of the encoded arguments.

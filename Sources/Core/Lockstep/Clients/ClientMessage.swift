@@ -117,7 +117,7 @@ package enum ClientRequest: Hashable, Sendable, Codable {
     package var isLocal: Bool { if case .query(let call) = self { call.way == .local } else { false } }
 
     /// True for a query that the replica may keep until it has news.
-    var isWaitingQuery: Bool { if case .query(let call) = self { call.mode == .waiting } else { false } }
+    var isWaitingQuery: Bool { if case .query(let call) = self { call.mode?.mayWait == true } else { false } }
 
     /// The session in whose order the request runs; nil if it may pass other requests.
     var orderedSession: SessionKey? {

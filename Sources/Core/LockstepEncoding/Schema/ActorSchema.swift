@@ -12,6 +12,8 @@ public struct ActorSchema: Sendable, Hashable, Codable {
     public let properties: [String: String]
     /// The names of the keyed maps; nil if the actor has none.
     package var keyedMaps: [KeyedMapNames]?
+    /// The names of the other properties that are marked `@Migrated`; nil if the actor has none.
+    package var migratedProperties: [KeyedMapNames]?
     /// The variables of an actor by key; nil for any other actor.
     package var variables: ActorVariables?
     /// The levels to which a ``Migration(to:)`` leads; nil if the actor has none.
@@ -27,7 +29,8 @@ public struct ActorSchema: Sendable, Hashable, Codable {
     package var local = LocalSchema()
 
     private enum CodingKeys: CodingKey {
-        case type, level, methods, properties, keyedMaps, variables, migrationLevels, types, isViewAware, change,
+        case type, level, methods, properties, keyedMaps, migratedProperties, variables, migrationLevels, types,
+            isViewAware, change,
             caseNames
     }
 

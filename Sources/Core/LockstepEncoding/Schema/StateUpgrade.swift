@@ -9,8 +9,11 @@ package struct StateUpgrade {
 
         var keyedMaps: [KeyedMapNames] { schema.keyedMaps ?? [] }
 
+        /// The names of all properties that may have former names.
+        var lineages: [KeyedMapNames] { keyedMaps + (schema.migratedProperties ?? []) }
+
         /// The names of the stored properties, without the names that migrations have replaced.
-        var properties: Set<String> { Set(schema.properties.keys).subtracting(keyedMaps.flatMap(\.former).map(\.name)) }
+        var properties: Set<String> { Set(schema.properties.keys).subtracting(lineages.flatMap(\.former).map(\.name)) }
 
         /// All names under which the release may have saved or sent the entries of keyed maps.
         var keyedNames: Set<String> { Set(keyedMaps.flatMap(\.all)) }
@@ -59,14 +62,14 @@ package struct StateUpgrade {
             """
     }
 
-    /// A migration at the wrong level would not run, or would run on entries that are migrated already.
+    /// A migration at the wrong level would not run, or would run on values that are migrated already.
     private var misplacedMigration: String? {
         let level = old.schema.level
-        for map in new.keyedMaps {
-            let expected = map.name(at: level)
-            guard let found = old.properties.intersection(map.all).subtracting([expected]).min() else { continue }
+        for names in new.lineages {
+            let expected = names.name(at: level)
+            guard let found = old.properties.intersection(names.all).subtracting([expected]).min() else { continue }
             return """
-                at level \(level) a keyed map is "\(found)" on \(old.place), and "\(expected)" on \(new.place); give \
+                at level \(level) a property is "\(found)" on \(old.place), and "\(expected)" on \(new.place); give \
                 `@Migrated` the level of the first release that has the new name
                 """
         }
@@ -98,14 +101,14 @@ package struct StateUpgrade {
     /// A property that goes while another property comes was probably renamed, unless a migration is there to decide.
     private var renamedProperty: String? {
         let migrates = new.schema.migrationLevels?.contains { $0 > old.schema.level } == true
-        let inherited = new.keyedMaps.filter { !old.properties.isDisjoint(with: $0.all) }.map(\.current)
+        let inherited = new.lineages.filter { !old.properties.isDisjoint(with: $0.all) }.map(\.current)
         guard !migrates,
             let removed = old.properties.subtracting(new.schema.properties.keys).min(),
             let added = new.properties.subtracting(old.properties).subtracting(inherited).min()
         else { return nil }
         return """
             the property "\(removed)" is only on \(old.place) and "\(added)" is only on \(new.place), so a value would be lost; \
-            use `@Renamed(from:)`, or a `@Migration` to a level above \(old.schema.level), which may be empty to drop the value
+            use `@Renamed(from:)`, `@Migrated(from:at:up:)`, or a `@Migration` to a level above \(old.schema.level), which may be empty to drop the value
             """
     }
 

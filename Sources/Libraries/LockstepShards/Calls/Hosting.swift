@@ -59,8 +59,8 @@ extension Node {
     /// Hosts an actor in a given number of shards, and returns the handle that calls it by key.
     ///
     /// ```swift
-    /// let accounts = try await node.host("accounts", shards: 16, placement: .replicas(3)) { Accounts(actorSystem: $0) }
-    /// try await accounts.transfer(5, from: "ann", to: "bob")
+    /// let accounts = try await node.host("accounts", shards: 16, placement: .replicas(3)) { Account(actorSystem: $0) }
+    /// try await accounts["ann"].pay(5, to: "bob")
     /// ```
     ///
     /// Each shard is a group, named `accounts/0`, `accounts/1` and so on. The group `accounts` itself is on every member, and records
@@ -160,7 +160,7 @@ extension Client {
     /// Returns a handle that calls a sharded actor by key.
     ///
     /// ```swift
-    /// let accounts = try await client.shards(Accounts.self, "accounts")
+    /// let accounts = try await client.shards(Account.self, "accounts")
     /// ```
     ///
     /// The client opens a session with a shard when it first calls that shard, and closes the session after some idle seconds. The
@@ -235,7 +235,7 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
         if hasKeylessHandler, Replica.self is any KeyedActor.Type {
             throw LockstepError(
                 .unsupported,
-                "\(Replica.self) has an actor for each key, so it cannot be `ClientAware` or `ViewAware`. Use a timer, or a `KeyedMap`."
+                "\(Replica.self) has an actor for each key, so it cannot be `ClientAware` or `ViewAware`. Let a timer release what a client or a member holds."
             )
         }
         let storage = options.keyedStorage

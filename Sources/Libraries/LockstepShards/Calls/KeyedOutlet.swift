@@ -62,6 +62,7 @@ extension ReplicatedActor {
     ///   - name: The name under which the actor is hosted. It need not exist yet.
     ///   - shards: The number of shards with which the actor was first hosted. A smaller number also works, and so does this one after a
     ///     resize: the shard that gets a call passes it on. A number that the actor never had lets calls wait.
+    @_documentation(visibility: internal)
     public func call<Target: ReplicatedActor>(_ type: Target.Type, _ name: GroupID, shards: Int)
         -> Target.Sharded.Deferred
     where Target.Sharded: ShardedHandle<Target> {

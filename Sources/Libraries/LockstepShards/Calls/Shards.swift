@@ -20,7 +20,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         get async throws { try await groups.withControl(within: timeout) { try await $0.summary().count } }
     }
 
-    /// Returns the handle of one shard, for its status, its published changes, its past, and its `@PerShard` state.
+    /// Returns the handle of one shard, for its status, its snapshots and its published changes.
     ///
     /// - Throws: `groupNotHosted` if there is no such shard.
     public func shard(_ index: Int) async throws -> Replica.Handle {
@@ -337,7 +337,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     }
 }
 
-/// The typed way to call a sharded actor: the type `Sharded` that `@Replicated` adds to an actor with ``Keyed(by:)`` methods.
+/// The typed way to call a sharded actor: the type `Sharded` that `@Replicated` adds to an actor by key.
 public protocol ShardedHandle<Replica>: Sendable {
     /// The actor whose shards this calls.
     associatedtype Replica: ReplicatedActor
@@ -351,15 +351,19 @@ public protocol ShardedHandle<Replica>: Sendable {
     init(_ shards: Shards<Replica>)
 
     /// Returns the part of a replica that knows its slots.
+    @_documentation(visibility: internal)
     static var shardOf: (isolated Replica) -> Shard { get }
 
-    /// Passes each ``KeyedMap`` of a replica to some work.
+    /// Passes each keyed map of a replica to some work.
+    @_documentation(visibility: internal)
     static var visitMaps: (isolated Replica, inout KeyedMapVisit) -> Void { get }
 
     /// Runs a handler of a replica, and rolls it back if it fails.
+    @_documentation(visibility: internal)
     static var runHandler: (isolated Replica, () -> Void) throws -> Void { get }
 
     /// The keyed maps of the actor, with their migrations.
+    @_documentation(visibility: internal)
     static var keyedMaps: KeyedMapList { get }
 }
 

@@ -83,6 +83,7 @@ extension Shards {
     ///   - key: The key that is watched.
     ///   - cursor: The cursor of an earlier change of the same key, from any member or client.
     /// - Throws: `invalid` for the cursor of a group, such as `.end(of: version)`. A key's changes are not numbered by versions.
+    @_documentation(visibility: internal)
     public nonisolated(nonsending) func changes(of key: some ShardKey, after cursor: ChangeCursor? = nil) async throws
         -> KeyChanges<Replica>
     {
@@ -112,7 +113,7 @@ extension Shards {
         _ key: some ShardKey, _ body: nonisolated(nonsending) () async throws -> Value
     ) async throws -> (snapshot: Value, changes: KeyChanges<Replica>) {
         let owner = try key.digest
-        let snapshot = SnapshotQuery(of: id, key: owner) { query in
+        let snapshot = SingleQuery.snapshot(of: id, key: owner) { query in
             let call = try ShardMethod.snapshot.call(KeySnapshotQuery(call: query.call, owner: owner))
             return try await reading(.linearizable).ask(call, about: NamedKeys(query.keys), mode: nil)
         }

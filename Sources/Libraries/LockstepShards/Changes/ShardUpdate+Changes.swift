@@ -19,7 +19,8 @@ struct ChangeQuery: Codable, Sendable {
 @Wire
 struct KeySnapshotQuery: Codable, Sendable {
     let call: EncodedCall
-    let owner: UInt64
+    /// Nil if only the result is wanted.
+    let owner: UInt64?
 }
 
 extension ShardUpdate {
@@ -101,11 +102,12 @@ extension ShardUpdate {
         return answer
     }
 
-    /// Runs a query by key, and adds the cursor of one key to its result.
-    func answer(_ query: KeySnapshotQuery) throws -> QuerySnapshot {
+    /// Runs a query by key. Returns its encoded result, or its encoded ``QuerySnapshot`` if the cursor of a key is wanted.
+    func answer(_ query: KeySnapshotQuery) throws -> [UInt8] {
         guard shard.keyedQueries.contains(query.call.method) else { throw LockstepError.notQuery }
         let result = try runCall(query.call).value
-        let cursor = shard.work.changes.cursor(of: query.owner, at: system.context.now)
-        return QuerySnapshot(result: result, cursor: ChangeCursor(ofKey: cursor))
+        guard let owner = query.owner else { return result }
+        let cursor = shard.work.changes.cursor(of: owner, at: system.context.now)
+        return try WireWriter.bytes(of: QuerySnapshot(result: result, cursor: ChangeCursor(ofKey: cursor)))
     }
 }

@@ -33,9 +33,12 @@ final class KeyScope {
     var owner: UInt64?
     /// Nil unless an optimistic read may want to validate its copies.
     @exclusivity(unchecked) var writes: RecentWrites?
+    /// The queries that wait for the updates of keys; nil unless the actor is a shard.
+    @exclusivity(unchecked) var waiters: StateWaiters?
 
     @usableFromInline
     func noteWrite(of key: UInt64) {
+        waiters?.wake(after: .update(of: key))
         writes?.note(key)
         if writes?.isFull == true { writes = nil }
     }

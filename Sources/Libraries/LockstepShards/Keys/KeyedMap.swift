@@ -13,7 +13,8 @@
 /// call throws `keyNotNamed`. A query without keys may read all entries of its shard.
 ///
 /// In all other respects the type is a `ReplicatedMap`, whose entries are in the order of their slots. With `GroupOptions.keyedStorage`, a shard keeps the
-/// entries on disk.
+/// entries on disk. Only services use this type: see `docs/internals/keyed-maps.md`.
+@_documentation(visibility: internal)
 public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapProtocol {
     /// A key and its value.
     public typealias Element = (key: Key, value: Value)

@@ -1,4 +1,4 @@
-/// A value that names entries of a ``KeyedMap``, and decides which shard has them.
+/// A value that names an actor by key, and decides which shard has that actor.
 ///
 /// Strings, integers, `UUID`, `Date` and `Decimal` are keys. For a type of your own, declare the conformance: `struct OrderID: ShardKey { … }`.
 public protocol ShardKey: Hashable, Codable, Sendable {

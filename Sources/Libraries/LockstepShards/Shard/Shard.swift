@@ -127,6 +127,7 @@ public final class Shard {
             let shard = Actor.Sharded.shardOf(actor)
             shard.place = (family, index)
             shard.tuning = tuning
+            shard.scope.waiters = actor.actorSystem.waiters
             shard.storage = storage
             shard.memberMemory = memberMemory
             shard.keyedMaps = Actor.Sharded.keyedMaps

@@ -81,7 +81,7 @@ struct ShardUpdate {
         case .fire: try begin(WireReader.value(in: argument) as Firing)
         case .settle: try begin(WireReader.value(in: argument) as Settlement)
         case .changes: return try WireWriter.bytes(of: answer(WireReader.value(in: argument) as ChangeQuery))
-        case .snapshot: return try WireWriter.bytes(of: answer(WireReader.value(in: argument) as KeySnapshotQuery))
+        case .snapshot: return try answer(WireReader.value(in: argument) as KeySnapshotQuery)
         case .actorKeys: return try shard.actors?.encodedKeys()
         case .actorCount: return try WireWriter.bytes(of: visit(KeyedMapVisit(.count)).total)
         case .page: return try shard.actors?.encodedRows(for: WireReader.value(in: argument))

@@ -142,6 +142,7 @@ extension ReplicatedActor where Sharded: ShardedHandle<Self> {
     /// ```
     ///
     /// The call throws `keyNotNamed` if the method may not use the key.
+    @_documentation(visibility: internal)
     public func withOwner<Value, Failure>(_ key: some ShardKey, _ body: () throws(Failure) -> Value) throws(Failure)
         -> Value
     {

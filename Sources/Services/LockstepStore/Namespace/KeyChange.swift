@@ -39,3 +39,9 @@ public struct KeyChange: Codable, Sendable {
         return value
     }
 }
+
+/// A replicated actor that a trigger calls: see ``Namespace/addTrigger(_:prefix:calling:)``.
+public protocol KeyChangeReceiver: ReplicatedActor {
+    /// Takes one change, as an update. If the method throws, the node logs the error, and the next change follows.
+    distributed func receive(_ change: KeyChange) throws
+}

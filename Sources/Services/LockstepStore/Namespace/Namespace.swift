@@ -133,17 +133,20 @@ public struct Namespace: Sendable {
         try await change(.retention(milliseconds: retention.wholeMilliseconds))
     }
 
-    /// Calls an update of an actor once for each later change of a key with a prefix, or replaces the trigger of that name.
+    /// Calls an actor once for each later change of a key with a prefix, or replaces the trigger of that name.
     ///
     /// ```swift
-    /// try await store.addTrigger("index", prefix: "user:", calling: Callback(Index.self, in: "index", method: "note(_:)"))
+    /// try await store.addTrigger("index", prefix: "user:", calling: index)
     /// ```
     ///
     /// The trigger is part of the namespace's state, and outlives the process that has added it. The changes of one key arrive in their
     /// order. With one shard, all changes do. While the actor's group is not available, the changes wait in memory.
     ///
     /// - Throws: ``StoreError/tooManySubscriptions``.
-    public func addTrigger(_ name: String, prefix: String, calling callback: Callback<KeyChange>) async throws {
+    public func addTrigger<Handle: ReplicatedHandle>(_ name: String, prefix: String, calling receiver: Handle)
+        async throws
+    where Handle.Replica: KeyChangeReceiver {
+        let callback = try Callback<KeyChange>(Handle.Replica.self, in: receiver.group.id, method: "receive(_:)")
         try await change(
             .subscribe(.init(name: "trigger \(name)", prefix: key(prefix), callback: callback), lifetime: nil))
     }

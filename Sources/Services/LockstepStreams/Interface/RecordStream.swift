@@ -226,10 +226,10 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
         { $1 }
     }
 
-    /// Calls an update of an actor exactly once for each record, in the order of each partition.
+    /// Calls an actor exactly once for each record, in the order of each partition.
     ///
     /// ```swift
-    /// try await orders.addConsumer("totals", calling: Callback(Totals.self, in: "totals", method: "add(_:)"))
+    /// try await orders.addConsumer("totals", calling: totals)
     /// ```
     ///
     /// The consumer is part of the stream's state, and outlives the process that has added it. If the stream has a consumer of this name,
@@ -237,8 +237,16 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
     ///
     /// - Throws: The errors of ``records(from:partitions:)``, ``StreamError/tombstonesExpired(after:partition:)``, or
     ///   ``StreamError/limitReached(_:limit:)``.
-    public func addConsumer(
-        _ consumer: String, from start: StreamStart = .earliest, calling callback: Callback<StreamDelivery>
+    public func addConsumer<Handle: ReplicatedHandle>(
+        _ consumer: String, from start: StreamStart = .earliest, calling receiver: Handle
+    ) async throws where Handle.Replica: StreamReceiver {
+        let callback = try Callback<StreamDelivery>(Handle.Replica.self, in: receiver.group.id, method: "receive(_:)")
+        try await addConsumer(consumer, from: start, through: callback)
+    }
+
+    /// Adds a consumer whose group need not exist yet.
+    func addConsumer(
+        _ consumer: String, from start: StreamStart = .earliest, through callback: Callback<StreamDelivery>
     ) async throws {
         let key = ActorConsumer.Key(stream: topic.number, name: consumer)
         let offsets = try await resolve(start, in: nil)

@@ -46,3 +46,9 @@ public struct StreamDelivery: Codable, Sendable {
         }
     }
 }
+
+/// A replicated actor that a stream calls: see ``RecordStream/addConsumer(_:from:calling:)``.
+public protocol StreamReceiver: ReplicatedActor {
+    /// Takes one record or gap, as an update. If the method throws, the node logs the error, and the next record follows.
+    distributed func receive(_ delivery: StreamDelivery) throws
+}

@@ -170,7 +170,9 @@ extension ReplicatedHandle {
     public nonisolated(nonsending) func watch<Value>(_ query: nonisolated(nonsending) (Self) async throws -> Value)
         async throws -> (snapshot: Value, changes: Changes<Replica>)
     {
-        let snapshot = SnapshotQuery(of: group.id, key: nil) { [group] in try await group.query($0.call, .snapshot) }
+        let snapshot = SingleQuery.snapshot(of: group.id, key: nil) { [group] in
+            try await group.query($0.call, .snapshot)
+        }
         let (value, cursor) = try await snapshot.run { try await query(self) }
         return (value, group.changes(after: cursor))
     }

@@ -1,3 +1,4 @@
+// The waits of the services, which see every state. Other programs use the waits of the handle.
 extension Group {
     /// Waits until a condition is true of this node's replica.
     ///
@@ -17,6 +18,7 @@ extension Group {
     /// - Throws: The condition's error; ``LockstepError/Code/timedOut``; ``LockstepError/Code/notExecuted`` if the
     ///   condition could not be checked before the deadline; ``LockstepError/Code/notMember`` or
     ///   ``LockstepError/Code/excluded`` when the node is out of the cluster for good; or `CancellationError`.
+    @_documentation(visibility: internal)
     public func wait(
         timeout: Duration? = nil, until condition: @escaping @Sendable (Replica.Queries) throws -> Bool
     ) async throws {
@@ -30,6 +32,7 @@ extension Group {
     /// ```
     ///
     /// Behaves like ``wait(timeout:until:)``, and returns the value.
+    @_documentation(visibility: internal)
     public func wait<Value: Sendable>(
         timeout: Duration? = nil, for value: @escaping @Sendable (Replica.Queries) throws -> Value?
     ) async throws -> Value {

@@ -220,7 +220,7 @@ public final class LockstepSystem: DistributedActorSystem {
     /// Ends the waits for the news of a key.
     package func wakeWatchers(of key: UInt64) {
         // No waiter looks at a replica between the updates of a replay.
-        if isReplaying { waiters?.dismissParked(of: key...key) } else { waiters?.wake(key) }
+        if isReplaying { waiters?.dismissParked(of: key...key) } else { waiters?.wake(after: .change(of: key)) }
     }
 
     /// True if ``context`` was read since this was last set to false.

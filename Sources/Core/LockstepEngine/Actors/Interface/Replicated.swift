@@ -39,7 +39,7 @@ import Distributed
 /// is called. It does not change the methods.
 ///
 /// - Parameter level: The release of the actor, from 1, as an integer literal. Raise it when you add behavior that an
-///   earlier release lacks: see ``Since(_:)``, ``Migration(to:)`` and ``UpdateContext/level``.
+///   earlier release lacks: see ``Since(_:)``, ``Migrated(from:at:up:down:)`` and ``UpdateContext/level``.
 @attached(
     member,
     names: named(ActorSystem),
@@ -132,23 +132,44 @@ public macro Renamed(from oldName: String) = #externalMacro(module: "LockstepMac
 @attached(peer)
 public macro Since(_ level: Int) = #externalMacro(module: "LockstepMacros", type: "SinceMacro")
 
-/// Marks a static function of a replicated actor that migrates the saved state of an earlier release to a level.
+/// Marks a variable of a replicated actor that had another type or meaning, under another name, before a level of the actor.
+///
+/// ```swift
+/// @Migrated(from: "euros", at: 2, up: { (euros: Int) in euros * 100 })
+/// private var cents = 0
+/// ```
+///
+/// Keep the attribute in all later releases. A further migration is a further attribute, whose `up` takes the result of the earlier `up`.
+/// While members run both releases, each update must have the same effect whether a replica was migrated before or after that update.
+///
+/// - Parameters:
+///   - formerName: The variable's name before the migration.
+///   - level: The level of the first release that has the new name.
+///   - up: Turns an old value into a new value. It must give the same result on every member.
+///   - down: The inverse of `up`, for an actor by key. While a member runs an earlier release, such actors travel between shards in the old
+///     form. Without `down`, `host` refuses to run beside such a member, so the upgrade needs a restart of all members.
+@attached(peer)
+public macro Migrated<Old: Codable & Sendable, New: Codable & Sendable>(
+    from formerName: String, at level: Int, up: (Old) -> New, down: ((New) -> Old)? = nil
+) = #externalMacro(module: "LockstepMacros", type: "MigratedMacro")
+
+/// Marks a static function that splits, merges or drops the saved properties of an actor without a key. To change one property, use
+/// ``Migrated(from:at:up:down:)``.
 ///
 /// The function runs when a replica receives state of a lower level. Migrations of several levels run in order, and
 /// their result is read as the saved state.
 ///
 /// ```swift
 /// @Migration(to: 2)
-/// static func centsForEuros(_ state: inout SavedState) throws {
-///     let euros = try state.read("euros", as: [String: Int].self) ?? [:]
-///     try state.write(euros.mapValues { $0 * 100 }, named: "cents")
+/// static func namesForOwner(_ state: inout SavedState) throws {
+///     let names = try state.read("owner", as: String.self)?.split(separator: " ").map(String.init) ?? []
+///     try state.write(names.first ?? "", named: "firstName")
+///     try state.write(names.last ?? "", named: "lastName")
 /// }
 /// ```
 ///
 /// While members run both releases, each update must have the same effect whether a replica was migrated before or
 /// after it.
-///
-/// The function cannot write a `KeyedMap` of a sharded actor. `@Migrated` of `LockstepShards` migrates such a map.
 @attached(peer)
 public macro Migration(to level: Int) = #externalMacro(module: "LockstepMacros", type: "MigrationMacro")
 
@@ -161,7 +182,8 @@ where ActorSystem == LockstepSystem {
     /// The interface through which an update leaves this actor's updates for later.
     associatedtype Deferred: DeferredCalls
 
-    /// The queries that a condition can run on this node's replica: see ``Group/wait(timeout:until:)``.
+    /// The queries that a condition can run on this node's replica.
+    @_documentation(visibility: internal)
     associatedtype Queries: ReplicaQueries where Queries.Replica == Self
 
     /// The typed way to call the shards of this actor, if it has keyed methods. `LockstepShards` describes it.

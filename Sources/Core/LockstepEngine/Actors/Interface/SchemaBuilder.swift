@@ -10,6 +10,7 @@ public struct SchemaBuilder {
     private var properties: [String: String] = [:]
     private var effectDefaults = EffectDefaults()
     private var keyedMaps: [KeyedMapNames] = []
+    private var formerNames: [String: [KeyedMapNames.Former]] = [:]
     private var calledActors: [Any.Type] = []
     private var variables = ActorVariables()
     private var migrationLevels: [Int] = []
@@ -81,6 +82,14 @@ public struct SchemaBuilder {
         properties[name] = describer.describe(Value.self)
     }
 
+    /// Adds the next former form of a property, which is compared with the earlier releases. `up` only supplies the type and is never called.
+    public mutating func add<Old: Codable & Sendable, New>(
+        formOf property: String, named name: String, before level: Int, up: (Old) -> New
+    ) {
+        formerNames[property, default: []].append(KeyedMapNames.Former(name, before: level, isReversible: false))
+        properties[name] = describer.describe(Old.self)
+    }
+
     /// Adds a stored map.
     package mutating func add(storedMap name: String, _ type: any StoredCollection.Type) {
         properties[name] = describer.describe(type)
@@ -133,6 +142,8 @@ public struct SchemaBuilder {
         schema.local.calledActors = calledActors
         schema.local.hasStoredMaps = hasStoredMaps
         schema.keyedMaps = keyedMaps.isEmpty ? nil : keyedMaps
+        let migrated = formerNames.sorted { $0.key < $1.key }.map { KeyedMapNames($0.key, former: $0.value) }
+        schema.migratedProperties = migrated.isEmpty ? nil : migrated
         schema.variables = variables.names.isEmpty ? nil : variables
         schema.migrationLevels = migrationLevels.isEmpty ? nil : migrationLevels
         return schema

@@ -134,16 +134,27 @@ final class ReplicaReads<Actor: ReplicatedActor>: QueryRunner, LeasedReadRunner 
             if call.mode == .snapshot, case .success(let result) = answer {
                 answer = EncodedAnswer { try $0.write(QuerySnapshot(result: result, cursor: system.presentCursor)) }
             }
-            if call.mode == .waiting, kind == .query, let key = system.awaitedKey {
+            if kind == .query, let event = awaitedEvent(of: call, after: answer) {
                 park(
                     call, EncodedCall(method: header.method, arguments: Array(header.arguments(in: payload))),
-                    until: key, otherwise: answer)
+                    until: event, otherwise: answer)
             } else {
                 Self.give(answer, to: call, queue.hidden)
             }
             instance.reportIfSlow(header.method)
             // A direct method may have made a waiter's condition true.
             if kind == .direct { instance.noteChange(on: actor) }
+        }
+    }
+
+    /// Returns the event for which a query waits; nil if the query's caller gets this answer.
+    private func awaitedEvent(of call: MemberCall, after answer: EncodedAnswer) -> StateWaiters.Event? {
+        switch (call.mode, answer) {
+        case (.waiting, _): system.awaitedKey.map { .change(of: $0) }
+        case (.awaitingUpdate(let key, let knownHash), .success(let result))
+        where QueryMode.hash(of: result) == knownHash:
+            key.map { .update(of: $0) } ?? .anyUpdate
+        default: nil
         }
     }
 
@@ -155,22 +166,24 @@ final class ReplicaReads<Actor: ReplicatedActor>: QueryRunner, LeasedReadRunner 
         }
     }
 
-    /// Runs a query again when its key has news, or its time is over. If the replica ends the wait, the caller gets the query's first answer.
-    private func park(_ call: MemberCall, _ query: EncodedCall, until key: UInt64, otherwise first: EncodedAnswer) {
+    /// Runs a query again after an event, or when its time is over. If the replica ends the wait, the caller gets the query's first answer.
+    private func park(
+        _ call: MemberCall, _ query: EncodedCall, until event: StateWaiters.Event, otherwise first: EncodedAnswer
+    ) {
         let waiter = StateWaiter { actor, reply in reply.succeed(ReplicaReads.runAfterWait(query, on: actor)) }
-        guard let number = queue.waiters.park(waiter, until: key) else {
+        guard let number = queue.waiters.park(waiter, until: event) else {
             return call.refuse("The replica has ended, or too many watchers wait for it. Ask another member.")
         }
         let timeout = min(.nanoseconds((call.deadline - now()) / 2), Self.waitMax)
         let alarm = Task(executorPreference: globalConcurrentExecutor) { [queue] in
             try await sleep(for: timeout)
             defer {
-                queue.waiters.unpark(number, of: key)
+                queue.waiters.unpark(number, from: event)
                 waiter.reply.fail(CancellationError())
             }
             // The waiter stays parked until the replica's thread looks, so that no update comes in between.
             let last = StateWaiter { actor, reply in
-                if queue.waiters.unpark(number, of: key) {
+                if queue.waiters.unpark(number, from: event) {
                     reply.succeed(ReplicaReads.runAfterWait(query, on: actor))
                 } else {
                     reply.fail(CancellationError())

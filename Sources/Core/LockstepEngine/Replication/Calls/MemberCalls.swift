@@ -60,7 +60,7 @@ package final class MemberCalls: Sendable {
             group = call.group
             member = call.member.incarnation
             limit =
-                if case .call(let call) = call.content, call.mode == .waiting { CallLimit.waitingMax } else {
+                if case .call(let call) = call.content, call.mode?.mayWait == true { CallLimit.waitingMax } else {
                     onTheirWayMax
                 }
         }

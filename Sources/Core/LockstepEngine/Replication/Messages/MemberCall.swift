@@ -1,13 +1,21 @@
 import LockstepProtocol
 
-/// A way to answer a query that watchers need.
+/// A way to answer a query that watchers and waiters need.
 @Wire
-package enum QueryMode: UInt8, Sendable, Codable {
-    /// If the query has no news, the replica answers when there are some, or after half of the query's time. Such a query does not count
-    /// against the limits of the calls in flight.
+package enum QueryMode: Hashable, Sendable, Codable {
+    /// If the query has no news, the replica answers when its key has some, or after half of the query's time.
     case waiting
+    /// If the answer has the hash that the caller knows, the replica answers after the next update, or after half of the query's time.
+    /// With a key, only the updates of that key count.
+    case awaitingUpdate(key: UInt64?, knownHash: UInt64?)
     /// The answer is a ``QuerySnapshot``.
     case snapshot
+
+    /// True if the query may wait at the replica. Such a query does not count against the limits of the calls in flight.
+    package var mayWait: Bool { self != .snapshot }
+
+    /// Returns the hash of an encoded answer.
+    package static func hash(of answer: [UInt8]) -> UInt64 { answer.withUnsafeBytes { StableHash.of($0) } }
 }
 
 /// The encoded result of a query, with the cursor after the last change that the query has seen.

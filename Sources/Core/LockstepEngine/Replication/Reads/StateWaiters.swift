@@ -32,10 +32,27 @@ package final class StateWaiters: Sendable {
 
     package var count: Int { state.withLock { $0.waiters.count + $0.parkedCount } }
 
+    /// An event for which a parked waiter waits. A key is given by its position.
+    package enum Event: Hashable, Sendable {
+        /// An update publishes a change for a key.
+        case change(of: UInt64)
+        /// An update may have changed the state of a key.
+        case update(of: UInt64)
+        /// Any update runs.
+        case anyUpdate
+
+        fileprivate func concerns(_ keys: ClosedRange<UInt64>) -> Bool {
+            switch self {
+            case .change(let key), .update(let key): keys.contains(key)
+            case .anyUpdate: true
+            }
+        }
+    }
+
     private struct State {
         var waiters: [StateWaiter] = []
-        /// The waiters that no update looks at until their key has news, by that key and by their numbers.
-        var parked: [UInt64: [Int: StateWaiter]] = [:]
+        /// The waiters that no update looks at until an event, by that event and by their numbers.
+        var parked: [Event: [Int: StateWaiter]] = [:]
         var parkedCount = 0
         var parkedEver = 0
         /// The answers that are held back.
@@ -60,18 +77,19 @@ package final class StateWaiters: Sendable {
         if let failure { waiter.reply.fail(failure) }
     }
 
-    /// True if a waiter waits for the news of a key.
+    /// True if a waiter waits for an event.
     var hasParked: Bool { hasAnyParked.load(ordering: .relaxed) }
 
-    /// Adds a waiter that costs nothing until its key is woken.
+    /// Adds a waiter that costs nothing until an event.
     ///
     /// - Returns: The waiter's number; nil if the waiter was not added.
-    func park(_ waiter: StateWaiter, until key: UInt64) -> Int? {
+    func park(_ waiter: StateWaiter, until event: Event) -> Int? {
         state.withLock { state in
             guard state.failure == nil, state.parkedCount < CallLimit.waitingMax else { return nil }
             state.parkedEver += 1
             state.parkedCount += 1
-            state.parked[key, default: [:]][state.parkedEver] = waiter
+            state.parked[event, default: [:]][state.parkedEver] = waiter
+            if event == .anyUpdate { hasAny.store(true, ordering: .relaxed) }
             hasAnyParked.store(true, ordering: .relaxed)
             return state.parkedEver
         }
@@ -79,22 +97,22 @@ package final class StateWaiters: Sendable {
 
     /// Removes a parked waiter; returns false if it was woken or dismissed.
     @discardableResult
-    func unpark(_ number: Int, of key: UInt64) -> Bool {
+    func unpark(_ number: Int, from event: Event) -> Bool {
         state.withLock { state in
-            guard state.parked[key]?.removeValue(forKey: number) != nil else { return false }
-            if state.parked[key]?.isEmpty == true { state.parked[key] = nil }
+            guard state.parked[event]?.removeValue(forKey: number) != nil else { return false }
+            if state.parked[event]?.isEmpty == true { state.parked[event] = nil }
             state.parkedCount -= 1
             hasAnyParked.store(state.parkedCount > 0, ordering: .relaxed)
             return true
         }
     }
 
-    /// Lets the waiters of a key look at the state after the running update.
-    func wake(_ key: UInt64) {
+    /// Lets the waiters of an event look at the state after the running update.
+    package func wake(after event: Event) {
         guard hasParked else { return }
         state.withLock { state in
-            guard state.parked[key] != nil else { return }
-            state.waiters += takeParked(of: [key], in: &state)
+            guard state.parked[event] != nil else { return }
+            state.waiters += takeParked(of: [event], in: &state)
             hasAny.store(true, ordering: .relaxed)
         }
     }
@@ -102,14 +120,14 @@ package final class StateWaiters: Sendable {
     /// Fails the waiters of some keys, whose news this replica may miss from now on.
     package func dismissParked(of keys: ClosedRange<UInt64> = 0...UInt64.max) {
         guard hasParked else { return }
-        for waiter in state.withLock({ takeParked(of: $0.parked.keys.filter(keys.contains), in: &$0) }) {
+        for waiter in state.withLock({ takeParked(of: $0.parked.keys.filter { $0.concerns(keys) }, in: &$0) }) {
             waiter.reply.fail(CancellationError())
         }
     }
 
-    /// Removes the waiters of some keys, and returns them in the order of their arrival, so that a simulation repeats.
-    private func takeParked(of keys: [UInt64], in state: inout State) -> [StateWaiter] {
-        let taken = keys.compactMap { state.parked.removeValue(forKey: $0) }.joined().sorted { $0.key < $1.key }
+    /// Removes the waiters of some events, and returns them in the order of their arrival, so that a simulation repeats.
+    private func takeParked(of events: [Event], in state: inout State) -> [StateWaiter] {
+        let taken = events.compactMap { state.parked.removeValue(forKey: $0) }.joined().sorted { $0.key < $1.key }
         state.parkedCount -= taken.count
         hasAnyParked.store(state.parkedCount > 0, ordering: .relaxed)
         return taken.map(\.value)
@@ -117,6 +135,7 @@ package final class StateWaiters: Sendable {
 
     /// Checks the waiters' conditions after the replica has changed.
     func look(at actor: AnyObject, hidden: HiddenAnswers) {
+        wake(after: .anyUpdate)
         let waiters = state.withLock(\.waiters)
         guard hidden.isHiding || isHeld.load(ordering: .relaxed) else {
             for waiter in waiters { waiter.look(at: actor) }
@@ -152,7 +171,8 @@ package final class StateWaiters: Sendable {
     func forgetAnswered() {
         state.withLock { state in
             state.waiters.removeAll { $0.reply.isAnswered }
-            hasAny.store(!state.waiters.isEmpty || !state.held.isEmpty, ordering: .relaxed)
+            let needsLook = !state.waiters.isEmpty || !state.held.isEmpty || state.parked[.anyUpdate] != nil
+            hasAny.store(needsLook, ordering: .relaxed)
         }
     }
 

@@ -76,6 +76,17 @@ public struct StateReader: Sendable {
         try naming(name, to: level) { try migration(&saved) }
     }
 
+    /// Adds the property `name` with the converted value of a former property, if the snapshot is of a lower level and has that property.
+    ///
+    /// - Throws: ``LockstepError/Code/decodingFailed``, which names both properties, if the former value has another type.
+    public mutating func migrate<Old: Decodable, New: Encodable>(
+        to level: Int, _ name: String, as type: New.Type = New.self, from formerName: String, up: (Old) -> New
+    ) throws {
+        try migrate(to: level, name) { state in
+            if let old = try state.read(formerName, as: Old.self) { try state.write(up(old), named: name) }
+        }
+    }
+
     /// Adds the map `name` with the converted entries of a former map, if the snapshot is of a lower level and has that map.
     ///
     /// The maps stay encoded, and the properties that follow the former map stay in the stream.

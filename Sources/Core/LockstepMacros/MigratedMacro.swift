@@ -1,7 +1,7 @@
 import SwiftSyntax
 import SwiftSyntaxMacros
 
-/// Marks a keyed map whose values had another form in an earlier release.
+/// Marks a variable that had another form in an earlier release.
 struct MigratedMacro: MarkerMacro {
     static func diagnosticInKeyedActor(of attribute: AttributeSyntax, on declaration: DeclSyntax) -> MacroDiagnostic? {
         let isVariable = declaration.as(VariableDeclSyntax.self)?.isReplicatedVariable == true
@@ -12,11 +12,17 @@ struct MigratedMacro: MarkerMacro {
     static func diagnostic(of attribute: AttributeSyntax, on declaration: DeclSyntax, isReplicated: Bool)
         -> MacroDiagnostic?
     {
-        guard isReplicated, let variable = declaration.as(VariableDeclSyntax.self), variable.isReplicatedKeyedMap else {
+        guard isReplicated, let variable = declaration.as(VariableDeclSyntax.self), variable.isReplicatedVariable else {
             return MacroDiagnostic(
                 "migrated-other", at: attribute,
-                "'@Migrated' can only mark a 'KeyedMap' variable of a '@Replicated distributed actor'; use '@Migration' for other state"
+                "'@Migrated' can only mark a replicated variable of a '@Replicated distributed actor'; remove it"
             )
+        }
+        let hasDown = MigratedDescription(attribute)?.function("down", inside: "Self") != nil
+        if hasDown, !variable.bindings.allSatisfy(\.isKeyedMap) {
+            return MacroDiagnostic(
+                "migrated-down", at: attribute,
+                "the state of an actor without a key never returns to an earlier release; remove 'down'")
         }
         return diagnostic(inArgumentsOf: attribute)
     }
@@ -82,16 +88,14 @@ extension VariableDeclSyntax {
         }
     }
 
-    fileprivate var isReplicatedKeyedMap: Bool { isReplicatedVariable && bindings.allSatisfy(\.isKeyedMap) }
-
     fileprivate var isReplicatedVariable: Bool {
         !modifiers.isStatic && !isConstant && !isComputed && !attributes.has("Local")
     }
 }
 
 extension ActorReader {
-    /// Checks that each form of a keyed map has a name and a level of its own.
-    mutating func checkMigratedMaps() {
+    /// Checks that each form of a variable has a name and a level of its own.
+    mutating func checkMigratedVariables() {
         let properties = actor.properties.flatMap(\.elements) + actor.variables.map(\.property)
         var labels = Set(properties.map(\.label))
         for property in properties {
@@ -106,10 +110,38 @@ extension ActorReader {
                 }
                 if !labels.insert(migration.formerName.quoted).inserted {
                     let message =
-                        "the name '\(migration.formerName)' is in use; give each form of a keyed map a new name"
+                        "the name '\(migration.formerName)' is in use; give each form of a variable a new name"
                     report(MacroDiagnostic("migrated-name", at: migration.attribute, message))
                 }
             }
+        }
+    }
+}
+
+extension PropertyDescription {
+    /// The migrations that run on a saved state, the oldest first, each with the name of its result. A keyed map migrates its own entries.
+    private var savedMigrations: [(migration: MigratedDescription, resultName: String)] {
+        guard !isKeyedMap else { return [] }
+        return zip(migrations, [storedName] + migrations.map(\.formerName)).map { ($0, $1) }.reversed()
+    }
+
+    /// Returns the statements that add the property's former names and types to the schema.
+    func migrationItems(inside actor: String) -> [String] {
+        savedMigrations.compactMap { migration, _ in
+            migration.function("up", inside: actor).map { up in
+                "schema.add(formOf: \(label), named: \(migration.formerName.quoted), before: \(migration.level), up: \(up))"
+            }
+        }
+    }
+
+    /// Returns the statements that migrate the saved property to a level. The compiler reports a result of the wrong type here.
+    func migrating(to level: Int, inside actor: String) -> [String] {
+        savedMigrations.flatMap { migration, resultName -> [String] in
+            guard migration.level == level, let up = migration.function("up", inside: actor) else { return [] }
+            let type = resultName == storedName ? ", as: Swift.type(of: self.\(name))" : ""
+            let code =
+                "try reader.migrate(to: \(level), \(resultName.quoted)\(type), from: \(migration.formerName.quoted), up: \(up))"
+            return place?.reporting(code) ?? [code]
         }
     }
 }
