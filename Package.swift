@@ -397,7 +397,8 @@ let package = Package(
         .tests(
             "Core/LockstepNodeTests",
             [
-                "LockstepFixtures", "LockstepMonitoring", "LockstepServiceLifecycle", .instrumentation, .logging,
+                "LockstepFixtures", "LockstepMonitoring", "LockstepServiceLifecycle", "LockstepShards",
+                .instrumentation, .logging,
                 .metrics, .metricsTestKit, .nioCore, .nioPosix, .serviceLifecycle,
             ]),
         .tests("Core/LockstepPollingTests", ["LockstepFixtures", .logging]),

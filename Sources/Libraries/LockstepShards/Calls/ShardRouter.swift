@@ -35,6 +35,8 @@ final class ShardRouter: Sendable {
     /// `@unchecked Sendable`: the variables change only under the router's lock.
     private final class Routed: @unchecked Sendable {
         let call: EncodedCall
+        /// The tracing baggage of the caller's task; nil if it has none.
+        let baggage: [UInt8]?
         /// The lowest slot, whose shard gets the call.
         let slot: Int
         /// All slots, if the call has several; otherwise empty.
@@ -54,17 +56,22 @@ final class ShardRouter: Sendable {
         @exclusivity(unchecked) var isDropped = false
 
         init(
-            _ call: EncodedCall, _ keys: NamedKeys, deadline: Int64, isAwaited: Bool, bug: ShardBug?,
+            _ call: EncodedCall, _ keys: NamedKeys, baggage: [UInt8]? = nil, deadline: Int64, isAwaited: Bool,
+            bug: ShardBug?,
             reply: PendingReply = PendingReply()
         ) {
             let slots = keys.others.isEmpty || bug == .pipeline ? [] : keys.sorted.map(Slot.of).withoutRepeats
             self.isAwaited = isAwaited
             self.call = call
+            self.baggage = baggage
             slot = keys.firstSlot
             self.slots = slots.count > 1 ? slots : []
             self.deadline = deadline
             self.reply = reply
         }
+
+        /// The size of the arguments and of the baggage.
+        var byteCount: Int { call.arguments.count + (baggage?.count ?? 0) }
     }
 
     /// The calls for one shard.
@@ -189,7 +196,7 @@ final class ShardRouter: Sendable {
     ) async throws -> PendingReply {
         try keys.check()
         try Task.checkCancellation()
-        // A batch has no tracing context, and a method must not see one only at times.
+        // Only a batch has room for the tracing baggage of a call by key.
         if CallBaggage.current() == nil,
             let (direct, generation) = state.withLock({ countDirectCall(for: keys, isAwaited: isAwaited, &$0) }),
             let reply = await direct.begin(method, in: generation, by: deadline, isAwaited: isAwaited, arguments)
@@ -277,7 +284,8 @@ final class ShardRouter: Sendable {
         -> PendingReply
     {
         try keys.check()
-        let routed = Routed(call, keys, deadline: deadline, isAwaited: isAwaited, bug: injectedBug)
+        let baggage = CallBaggage.current(upTo: ClientLimit.baggageBytesMax)
+        let routed = Routed(call, keys, baggage: baggage, deadline: deadline, isAwaited: isAwaited, bug: injectedBug)
         if !routed.slots.isEmpty { try await waitForShards(of: routed.slots, by: deadline) }
         while true {
             try Task.checkCancellation()
@@ -330,7 +338,7 @@ final class ShardRouter: Sendable {
 
     private func count(_ routed: Routed, _ state: inout State) {
         state.calls += 1
-        state.bytes += routed.call.arguments.count
+        state.bytes += routed.byteCount
     }
 
     /// Changes the state, and then starts the tasks of lanes that have got work.
@@ -405,7 +413,7 @@ final class ShardRouter: Sendable {
 
     private func uncount(_ routed: Routed, _ state: inout State) {
         state.calls -= 1
-        state.bytes -= routed.call.arguments.count
+        state.bytes -= routed.byteCount
         // Waiting callers go on at half of the limits, so that they are not woken for each single call.
         if state.calls <= Self.callsMax / 2, state.bytes <= Self.bytesMax / 2 { state.room.take()?.succeed(()) }
     }
@@ -482,7 +490,7 @@ final class ShardRouter: Sendable {
                 continue
             }
             calls.append(next)
-            bytes += next.call.arguments.count + CallList.overhead
+            bytes += next.byteCount + CallList.overhead
         }
         let fetched = exchange(&state.lanes[shard].fetched, with: [])
         state.lanes[shard].sent = calls
@@ -494,7 +502,7 @@ final class ShardRouter: Sendable {
     private func send(_ calls: [Routed], forgetting tickets: [Int64], to shard: Int) async -> [ReplyOutcome] {
         do {
             var list = CallList()
-            for routed in calls { list.append(routed.call) }
+            for routed in calls { list.append(routed.call, baggage: routed.baggage) }
             if !tickets.isEmpty { list.append(try ShardMethod.forget.call(tickets)) }
             let deadline = calls.lazy.map(\.deadline).max() ?? Self.backgroundTimeout.deadline
             var outcomes = try await links.run(list, at: shard, by: deadline)

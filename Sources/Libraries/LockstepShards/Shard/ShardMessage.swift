@@ -25,6 +25,8 @@ struct CrossShardTransaction: Codable, Sendable {
     var borrowedBytes: Unhashed<Int> = Unhashed(0)
     /// The client and the member that have made the call; nil for a timer or a handler.
     var context: Unhashed<CallerContext>?
+    /// The caller's tracing baggage; nil if the call has none.
+    var baggage: [UInt8]?
     /// The shard in which the transaction must run; nil for any shard.
     var home: Int?
     /// Nil unless the transaction leaves the entries in their slots.

@@ -38,6 +38,7 @@ extension ShardUpdate {
         let isReversed = injectedBug == .anyOrder && system.context.version.isMultiple(of: 2)
         var transaction = CrossShardTransaction(call: call, caller: caller, keys: isReversed ? keys.reversed() : keys)
         transaction.context = Unhashed(system.context.callerContext)
+        transaction.baggage = system.baggage
         // A query that one shard answers has no client either.
         if isQuery { transaction.context?.value.client = nil }
         if shard.state.epoch > 0 {
@@ -176,7 +177,8 @@ extension ShardUpdate {
         let own = transaction.borrowed.map { visit(KeyedMapVisit(.take, keys: $0.keys, adding: $0.entries.value)) }
         let isComplete = own.allSatisfy(\.unreadable.isEmpty)
         shard.mode = .transaction
-        let outcome = isComplete ? commit(transaction.call) : Self.notDecoded
+        let outcome =
+            isComplete ? system.withBaggage(transaction.baggage) { commit(transaction.call) } : Self.notDecoded
         transaction.borrowed = shard.borrowed
         shard.mode = .delivery
         for (place, former) in own.enumerated() {

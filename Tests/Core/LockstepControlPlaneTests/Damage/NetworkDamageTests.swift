@@ -100,7 +100,7 @@ struct NetworkDamageTests {
             call.payload.withUnsafeBytes { payload in
                 guard let header = CallHeader(payload) else { return }
                 _ = (header.baggage(in: payload), header.arguments(in: payload))
-                CallBaggage.with(header.baggage(in: payload)) {}
+                CallBaggage.with(Array(header.baggage(in: payload))) {}
             }
             return call.bytes
         }

@@ -1,6 +1,7 @@
 import Instrumentation
 import LockstepCoreTesting
 import LockstepMonitoring
+import LockstepShards
 import Metrics
 import MetricsTestKit
 import Synchronization
@@ -59,6 +60,21 @@ distributed actor Traced {
     distributed func request() -> String { ServiceContext.current?[RequestKey.self] ?? "none" }
 }
 
+@Replicated(key: Int.self)
+distributed actor TracedByKey {
+    private var count = 0
+
+    /// Returns the request in whose context the update runs.
+    @Keyed(by: "other")
+    distributed func count(with other: Int) -> String {
+        withActor(other) { $0.count += 1 }
+        return request()
+    }
+
+    @Query
+    distributed func request() -> String { ServiceContext.current?[RequestKey.self] ?? "none" }
+}
+
 @Suite("Tracing and metrics", .serialized, .timeLimit(.minutes(1)))
 struct ObservabilityTests {
     @Test("The caller's service context reaches every replica")
@@ -75,6 +91,37 @@ struct ObservabilityTests {
             for handle in traced { #expect(try await handle.total() == 3) }
             let all = seen.withLock { $0 }
             #expect(all.count == 6 && all.filter { $0 == "request 17" }.count == 3)
+        }
+    }
+
+    @Test(
+        "Each call by key has its own caller's service context, also in a batch and across shards", arguments: [1, 4])
+    func theContextOfACallByKey(shards: Int) async throws {
+        _ = metrics
+        try await withCluster(of: 2) { nodes in
+            async let first = nodes[0].host("traced", shards: shards, placement: .replicas(1)) {
+                TracedByKey(actorSystem: $0)
+            }
+            async let second = nodes[1].host("traced", shards: shards, placement: .replicas(1)) {
+                TracedByKey(actorSystem: $0)
+            }
+            var configuration = ClientConfiguration(cluster: nodes[0].configuration.cluster)
+            configuration.key = nodes[0].configuration.key
+            let client = try await Client.connect(configuration)
+            for traced in try await [first, second, client.shards(TracedByKey.self, "traced")] {
+                let requests = (0..<60).map { $0.isMultiple(of: 3) ? nil : "request \($0)" }
+                var calls: [Call<String>] = []
+                for (number, request) in requests.enumerated() {
+                    var context = ServiceContext.topLevel
+                    context[RequestKey.self] = request
+                    try await ServiceContext.withValue(context) {
+                        calls.append(try await traced[number % 5].pipeline.count(with: number % 7))
+                        if number == 1 { #expect(try await traced[number].request() == request) }
+                    }
+                }
+                for (call, request) in zip(calls, requests) { #expect(try await call.value == request ?? "none") }
+            }
+            await client.close()
         }
     }
 
@@ -168,7 +215,7 @@ struct ObservabilityTests {
     func damagedBaggageChangesNothing() {
         var ran = 0
         for bytes in [[], [0xCE], [0xFF, 0x00], [0xCE, 0x01, 0x81]] as [[UInt8]] {
-            bytes.withUnsafeBytes { bytes in CallBaggage.with(bytes) { ran += 1 } }
+            CallBaggage.with(bytes) { ran += 1 }
         }
         #expect(ran == 4)
     }

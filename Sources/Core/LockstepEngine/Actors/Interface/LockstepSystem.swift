@@ -70,6 +70,7 @@ public final class LockstepSystem: DistributedActorSystem {
         var wasContextRead = false
         var awaitedKey: UInt64?
         var hasWaited = false
+        var baggage: [UInt8]?
         var lastChanges = ChangeFeed.LastChanges()
         var phase = Phase.outside
         var origin = CallOrigin.task
@@ -215,6 +216,17 @@ public final class LockstepSystem: DistributedActorSystem {
     package var hasWaited: Bool {
         get { running.value.hasWaited }
         set { running.value.hasWaited = newValue }
+    }
+
+    /// The tracing baggage of the running call; nil if it has none.
+    package var baggage: [UInt8]? { running.value.baggage }
+
+    /// Runs a call in the tracing context of its own caller.
+    package func withBaggage<Value>(_ baggage: [UInt8]?, _ call: () -> Value) -> Value {
+        guard baggage != running.value.baggage else { return call() }
+        let former = exchange(&running.value.baggage, with: baggage)
+        defer { running.value.baggage = former }
+        return CallBaggage.with(baggage, call)
     }
 
     /// Ends the waits for the news of a key.

@@ -107,7 +107,7 @@ final class ActorInstance<Actor: ReplicatedActor> {
         if baggage.isEmpty {
             deliver(&delivery, on: actor)
         } else {
-            CallBaggage.with(UnsafeRawBufferPointer(rebasing: baggage)) { deliver(&delivery, on: actor) }
+            system.withBaggage(Array(baggage)) { deliver(&delivery, on: actor) }
         }
         // Copying an absent answer takes longer than many methods do.
         return header.kind.isEncoded ? delivery.answer : nil
@@ -129,9 +129,9 @@ final class ActorInstance<Actor: ReplicatedActor> {
         var encoded = WireWriter()
         let isEncoded = batch.isEncoded
         var count = 0
-        CallList.forEach(of: batch.method, in: batch.reader.buffer) { method, arguments in
+        CallList.forEachWithBaggage(of: batch.method, in: batch.reader.buffer) { method, arguments, baggage in
             var call = isEncoded ? Delivery(encoding: method, arguments, reply) : Delivery(method, arguments, reply)
-            actor.deliver(&call)
+            if let baggage { system.withBaggage(Array(baggage)) { actor.deliver(&call) } } else { actor.deliver(&call) }
             count += 1
             if let reply { outcomes.all.append(reply.takeOutcome()) }
             if isEncoded { BatchOutcomes.write(call.answer ?? .success([]), to: &encoded) }

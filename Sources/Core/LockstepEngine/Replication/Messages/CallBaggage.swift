@@ -23,13 +23,14 @@ package enum CallBaggage {
         return writer.bytes
     }
 
-    /// Runs a call with the context that came with it.
-    static func with(_ bytes: UnsafeRawBufferPointer, _ body: () -> Void) {
-        var reader = WireReader(bytes)
+    /// Runs a call with the context that came with it, or without any context.
+    static func with<Value>(_ bytes: [UInt8]?, _ body: () -> Value) -> Value {
         // An unreadable trace must not keep the call from running.
-        guard let pairs = try? reader.read([String: String].self) else { return body() }
+        guard let bytes, let pairs = try? WireReader.value(in: bytes) as [String: String] else {
+            return ServiceContext.withValue(nil, operation: body)
+        }
         var context = ServiceContext.topLevel
         InstrumentationSystem.instrument.extract(pairs, into: &context, using: Pairs())
-        ServiceContext.withValue(context, operation: body)
+        return ServiceContext.withValue(context, operation: body)
     }
 }

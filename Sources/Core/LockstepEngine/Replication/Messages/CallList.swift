@@ -1,4 +1,5 @@
 /// The arguments of a batch. Each call has 4 bytes for its method's number, 4 for the size of its arguments, and then these.
+/// The tracing baggage of a call precedes that call in the same form, with the number ``RuntimeMethod/baggage``.
 @usableFromInline
 package struct CallList: Sendable {
     /// The size above which Lockstep begins another batch for calls that wait. Such a batch fits into the ring of a shard.
@@ -37,10 +38,15 @@ package struct CallList: Sendable {
         count += 1
     }
 
-    package mutating func append(_ call: EncodedCall) {
-        calls.withWriter { $0.writeFixed(UInt64(call.arguments.count) << 32 | UInt64(call.method)) }
-        calls.add(encodedBytes: call.arguments)
+    package mutating func append(_ call: EncodedCall, baggage: [UInt8]? = nil) {
+        if let baggage { write(RuntimeMethod.baggage, baggage) }
+        write(call.method, call.arguments)
         count += 1
+    }
+
+    private mutating func write(_ method: UInt32, _ bytes: [UInt8]) {
+        calls.withWriter { $0.writeFixed(UInt64(bytes.count) << 32 | UInt64(method)) }
+        calls.add(encodedBytes: bytes)
     }
 
     /// Visits the calls of a batch, or the one call of any other method. The rest of a malformed batch counts as a call of method 0.
@@ -49,16 +55,31 @@ package struct CallList: Sendable {
         of method: UInt32, in bytes: UnsafeRawBufferPointer,
         _ body: (_ method: UInt32, _ arguments: UnsafeRawBufferPointer) throws(Failure) -> Void
     ) throws(Failure) {
-        guard method == RuntimeMethod.batch else { return try body(method, bytes) }
+        try forEachWithBaggage(of: method, in: bytes) { method, arguments, _ throws(Failure) in
+            try body(method, arguments)
+        }
+    }
+
+    /// Visits the calls as ``forEach(of:in:_:)`` does, each with its own tracing baggage.
+    @inline(__always)
+    static func forEachWithBaggage<Failure>(
+        of method: UInt32, in bytes: UnsafeRawBufferPointer,
+        _ body: (_ method: UInt32, _ arguments: UnsafeRawBufferPointer, _ baggage: UnsafeRawBufferPointer?)
+            throws(Failure) -> Void
+    ) throws(Failure) {
+        guard method == RuntimeMethod.batch else { return try body(method, bytes, nil) }
+        var baggage: UnsafeRawBufferPointer?
         var offset = 0
         while offset < bytes.count {
             let start = offset + overhead
             guard start <= bytes.count,
                 case let word = UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self)),
                 word >> 32 <= bytes.count - start
-            else { return try body(0, UnsafeRawBufferPointer(rebasing: bytes[offset...])) }
+            else { return try body(0, UnsafeRawBufferPointer(rebasing: bytes[offset...]), nil) }
             offset = start + Int(word >> 32)
-            try body(UInt32(truncatingIfNeeded: word), UnsafeRawBufferPointer(rebasing: bytes[start..<offset]))
+            let method = UInt32(truncatingIfNeeded: word)
+            let content = UnsafeRawBufferPointer(rebasing: bytes[start..<offset])
+            if method == RuntimeMethod.baggage { baggage = content } else { try body(method, content, baggage.take()) }
         }
     }
 }
