@@ -58,6 +58,17 @@ private enum WithWrongName {
     }
 }
 
+/// A function that drops a property must not hide the mistake.
+private enum WithWrongNameAndFunction {
+    @Replicated(level: 2) distributed actor Till {
+        @Migrated(from: "euro", at: 2, up: { (euros: Int) in euros * 100 }) private var cents = 0
+
+        @Migration(to: 2) private static func dropOwner(_ state: inout SavedState) {}
+
+        distributed func add(euros amount: Int) -> Int { 0 }
+    }
+}
+
 private enum WithWrongType {
     @Replicated(level: 2) distributed actor Till {
         @Migrated(from: "euros", at: 2, up: { (euros: String) in euros.count }) private var cents = 0
@@ -115,6 +126,10 @@ struct MigratedPropertyTests {
             _ = try await old["a"].add(euros: 5)
             let name = await refusal { _ = try await cluster.upgrade(old) { WithWrongName.Till(actorSystem: $0) } }
             #expect(name.contains("so a value would be lost"))
+            let hidden = await refusal {
+                _ = try await cluster.upgrade(old) { WithWrongNameAndFunction.Till(actorSystem: $0) }
+            }
+            #expect(hidden.contains("names \"euro\""))
             let type = await refusal { _ = try await cluster.upgrade(old) { WithWrongType.Till(actorSystem: $0) } }
             #expect(type.contains("euros"))
             let new = try await cluster.upgrade(old) { Cents.Till(actorSystem: $0) }

@@ -200,6 +200,60 @@ struct WaitTests {
         }
     }
 
+    @Test("A wait with `try?` does not take `false` for a value, and a condition's own error is not retried")
+    func conditions() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            let purse = try await cluster.host("purses") { Purse(actorSystem: $0) }["a"]["a"]
+            let jar = try await cluster.host("jar") { Jar(actorSystem: $0) }["a"]
+            // The waits are meant to end with the coin, which the first check adds.
+            try? await purse.wait(timeout: long) {
+                let count = try await $0.count()
+                if count == 0 { Task.detached { try await purse.add(1) } }
+                return count > 0
+            }
+            try? await jar.wait(timeout: long) {
+                let count = try await $0.count()
+                if count == 0 { Task.detached { try await jar.add(1) } }
+                return count > 0
+            }
+            #expect(try await purse.count() > 0)
+            #expect(try await jar.count() > 0)
+            let error = await #expect(throws: LockstepError.self) {
+                try await jar.wait(
+                    timeout: long, until: { _ in throw LockstepError(.overloaded, "The condition has failed.") })
+            }
+            #expect(error?.code == .overloaded)
+        }
+    }
+
+    @Test("A member's wait ends when its group is deleted")
+    func deletion() async throws {
+        try await withTestCluster(of: 2) { cluster in
+            let jar = try await cluster.host("jar") { Jar(actorSystem: $0) }["b"]
+            let wait = Task { try await jar.wait(timeout: long) { try await $0.count() == 1 } }
+            try await waitUntil(1, waitAt: [jar.group])
+            try await cluster["a"].delete("jar")
+            let error = await #expect(throws: LockstepError.self) { try await wait.value }
+            #expect(error?.code == .groupDeleted)
+        }
+    }
+
+    @Test("A client's query by key ends at its own deadline while no session with its shard can be opened")
+    func closedShard() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            _ = try await cluster.host("purses", shards: 2) { Purse(actorSystem: $0) }
+            try await cluster.withClient { client in
+                let purses = try await client.shards(Purse.self, "purses")
+                #expect(try await purses["a"].count() == 0)
+                try await cluster.crash(cluster.names)
+                let error = await #expect(throws: LockstepError.self) {
+                    try await purses.within(.milliseconds(50))["b"].count()
+                }
+                #expect(error?.message.contains("was not reached before its deadline") == true)
+            }
+        }
+    }
+
     @Test("A wait passes on its query's error, and refuses a condition whose truth could change unnoticed")
     func misuse() async throws {
         try await withTestCluster(of: 1) { cluster in

@@ -43,7 +43,8 @@ package struct StateUpgrade {
     }
 
     private var loss: String? {
-        lostVariable ?? lostKeyedMap ?? misplacedMigration ?? newlyKeyedProperty ?? changedKeys ?? renamedProperty
+        lostVariable ?? lostKeyedMap ?? misplacedMigration ?? misnamedMigration ?? newlyKeyedProperty ?? changedKeys
+            ?? renamedProperty
     }
 
     // MARK: - Rules for every upgrade
@@ -74,6 +75,20 @@ package struct StateUpgrade {
                 """
         }
         return nil
+    }
+
+    /// The migration of the next level must find its former property. Otherwise the property that goes was probably meant.
+    private var misnamedMigration: String? {
+        let formerNames = (new.schema.migratedProperties ?? []).flatMap(\.former).filter {
+            $0.level == old.schema.level + 1
+        }
+        guard let missing = Set(formerNames.map(\.name)).subtracting(old.properties).min(),
+            let removed = old.properties.subtracting(new.schema.properties.keys).min()
+        else { return nil }
+        return """
+            `@Migrated` on \(new.place) names "\(missing)", which is not on \(old.place), and "\(removed)" is only there, so a value \
+            would be lost; give the attribute the property's stored name
+            """
     }
 
     /// The entries of such a property are not in the shards of their keys.

@@ -53,6 +53,7 @@ extension KeyedActorHandle {
     }
 
     /// Waits until a query of the actor gives a value, and returns that value. The rules of ``wait(timeout:until:)`` apply.
+    @_disfavoredOverload  // With `try?`, the compiler would choose this method for a condition, and return at `false`.
     public nonisolated(nonsending) func wait<Value>(
         timeout: Duration? = nil, for value: nonisolated(nonsending) (Self) async throws -> Value?
     ) async throws -> Value {

@@ -1,3 +1,4 @@
+@_spi(Services) import Lockstep
 import Synchronization
 
 /// The means to reach the shards of an actor, without its type. A generic router would be several times slower.
@@ -51,14 +52,16 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
     var hasLeft: Bool { map.group.hasLeft }
 
     /// Runs `body` with a shard's group. If a client's session has ended, and so nothing has run, it runs `body` again in a new session.
+    ///
+    /// - Parameter deadline: The time until which the call waits for the group to open.
     nonisolated(nonsending) func withGroup<Value>(
-        _ shard: Int, _ body: nonisolated(nonsending) (Group<Replica>) async throws -> Value
+        _ shard: Int, by deadline: Int64? = nil, _ body: nonisolated(nonsending) (Group<Replica>) async throws -> Value
     ) async throws -> Value {
         do {
-            return try await body(group(shard))
+            return try await body(group(shard, by: deadline))
         } catch let error as LockstepError where error.code == .sessionExpired {
             entries.withLock { $0[shard] = nil }
-            return try await body(group(shard))
+            return try await body(group(shard, by: deadline))
         }
     }
 
@@ -71,7 +74,7 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
         return try await body(ShardControl(ShardMap.Handle(group), self))
     }
 
-    nonisolated(nonsending) func group(_ shard: Int) async throws -> Group<Replica> {
+    nonisolated(nonsending) func group(_ shard: Int, by deadline: Int64? = nil) async throws -> Group<Replica> {
         let entry = entries.withLock { entries in
             let entry = entries[shard] ?? .opening(Task.detached { try await self.openEntry(shard) })
             entries[shard] = if case .open(let group, _) = entry { .open(group, isUsed: true) } else { entry }
@@ -79,7 +82,15 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
         }
         switch entry {
         case .open(let group, _): return group
-        case .opening(let task): return try await task.value
+        case .opening(let task):
+            guard let deadline else { return try await task.value }
+            if let group = try await within(.nanoseconds(max(0, deadline - now())), { try await task.value }) {
+                return group
+            }
+            throw LockstepError(
+                .notExecuted,
+                "The call was not sent, because shard \(shard) of \"\(map.group.id)\" was not reached before its deadline. Try again."
+            )
         }
     }
 
@@ -128,7 +139,7 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
     func probe(_ shard: Int, by deadline: Int64) async throws {
         do {
             let _: [TicketOutcome] = try await outlivingMembers(until: deadline) {
-                try await withGroup(shard) { try await $0.ending(by: deadline).ask(.outcomes, [Int64]()) }
+                try await withGroup(shard, by: deadline) { try await $0.ending(by: deadline).ask(.outcomes, [Int64]()) }
             }
         } catch let error as LockstepError where error.code == .noAnswer || error.code == .outcomeUnknown {
             throw LockstepError(
@@ -157,7 +168,7 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
     nonisolated(nonsending) func run(_ calls: CallList, at shard: Int, by deadline: Int64) async throws
         -> [ReplyOutcome]
     {
-        try await withGroup(shard) { try await $0.ending(by: deadline).run(calls) }
+        try await withGroup(shard, by: deadline) { try await $0.ending(by: deadline).run(calls) }
     }
 
     nonisolated(nonsending) func outcomes(of tickets: [Int64], at shard: Int) async throws -> [TicketOutcome] {

@@ -195,7 +195,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         let attempts = 4
         for _ in 0..<attempts {
             do {
-                return try await groups.withGroup(shard) { group in
+                return try await groups.withGroup(shard, by: deadline) { group in
                     let group = limited(group, by: deadline)
                     guard mode == nil, let reply = try await group.reply(toQuery: method, arguments) else {
                         return try await ask(group)
@@ -213,7 +213,9 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         let current = consistency == .local ? reading(.leased) : self
         let optimistic = OptimisticRead(call: call, keys: keys.sorted, router: router, deadline: deadline) {
             shard, step in
-            try await groups.withGroup(shard) { try await current.limited($0, by: deadline).ask(.readStep, step) }
+            try await groups.withGroup(shard, by: deadline) {
+                try await current.limited($0, by: deadline).ask(.readStep, step)
+            }
         }
         if ShardMethod(number: method) == nil, let outcome = try await optimistic.run() {
             return try ReplyOutcome(outcome, in: groups.referenceScope).value()
@@ -271,7 +273,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         while true {
             let questions = wanted.sorted { $0.key < $1.key }
             let answers: [SlotQuery.Answer] = try await Self.concurrently(questions) { shard, slots in
-                try await groups.withGroup(shard) {
+                try await groups.withGroup(shard, by: deadline) {
                     try await limited($0, by: deadline).ask(.ask, SlotQuery(call: call, slots: Array(slots.ranges)))
                 }
             }

@@ -33,6 +33,7 @@ extension Group {
     ///
     /// Behaves like ``wait(timeout:until:)``, and returns the value.
     @_documentation(visibility: internal)
+    @_disfavoredOverload
     public func wait<Value: Sendable>(
         timeout: Duration? = nil, for value: @escaping @Sendable (Replica.Queries) throws -> Value?
     ) async throws -> Value {

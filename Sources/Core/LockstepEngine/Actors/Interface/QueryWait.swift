@@ -40,43 +40,52 @@ package struct QueryWait: Sendable {
         within timeout: Duration, of condition: nonisolated(nonsending) () async throws -> Value?
     ) async throws -> Value {
         let deadline = timeout.deadline
-        var known: Known?
-        var failure: LockstepError?
-        repeat {
-            let start = now()
-            var pause = known == nil ? .zero : Self.spacing
-            do {
-                let (value, answered) = try await query(after: known, by: deadline).run(condition)
-                if let value { return value }
-                known = answered
-                failure = nil
-                pause -= .nanoseconds(now() - start)
-            } catch let error as LockstepError where error.isTransient && !hasLeft() {
-                failure = error
-                pause = Self.retryPause
-            }
-            try Task.checkCancellation()
-            if pause > .zero { try await sleep(for: min(pause, .nanoseconds(max(0, deadline - now())))) }
-        } while now() < deadline
-        throw LockstepError(
+        let timedOut = LockstepError(
             .timedOut,
-            "The actor in \"\(actor)\" did not reach the awaited state within \(timeout). Check the condition, or wait longer.",
-            cause: failure)
+            "The actor in \"\(actor)\" did not reach the awaited state within \(timeout). Check the condition, or wait longer."
+        )
+        var known: Known?
+        repeat {
+            let earliestNext = known == nil ? now() : Self.spacing.deadline
+            let query = SingleQuery(for: "wait", of: actor, key: key) { [known] in
+                try await answer($0, after: known, by: deadline, orThrow: timedOut)
+            }
+            let (value, answered) = try await query.run(condition)
+            if let value { return value }
+            known = answered
+            try await pause(until: min(earliestNext, deadline))
+        } while now() < deadline
+        throw timedOut
     }
 
-    private func query(after known: Known?, by deadline: Int64) -> SingleQuery<Known> {
-        SingleQuery(for: "wait", of: actor, key: key) { query in
-            guard query.keys.allSatisfy({ $0 == key }) else {
-                throw LockstepError(
-                    .invalid,
-                    "The query of `wait` names further keys of \"\(actor)\", whose updates would not end the wait. Wait for each key by itself."
-                )
-            }
-            let mode = QueryMode.awaitingUpdate(key: key, knownHash: known?.call == query.call ? known?.hash : nil)
-            let rest = Duration.nanoseconds(max(0, deadline - now()))
-            let (result, answer) = try await ask(query, mode, min(rest, Self.queryTimeoutMax))
-            return (result, Known(call: query.call, hash: QueryMode.hash(of: answer)))
+    /// Runs a query, and runs it again after each transient error until the deadline.
+    private func answer(
+        _ query: InterceptedCall, after known: Known?, by deadline: Int64, orThrow timedOut: LockstepError
+    )
+        async throws -> (result: [UInt8], note: Known)
+    {
+        guard query.keys.allSatisfy({ $0 == key }) else {
+            throw LockstepError(
+                .invalid,
+                "The query of `wait` names further keys of \"\(actor)\", whose updates would not end the wait. Wait for each key by itself."
+            )
         }
+        let mode = QueryMode.awaitingUpdate(key: key, knownHash: known?.call == query.call ? known?.hash : nil)
+        while true {
+            do {
+                let rest = Duration.nanoseconds(max(0, deadline - now()))
+                let (result, answer) = try await ask(query, mode, min(rest, Self.queryTimeoutMax))
+                return (result, Known(call: query.call, hash: QueryMode.hash(of: answer)))
+            } catch let error as LockstepError where error.isTransient && !hasLeft() {
+                try await pause(until: min(Self.retryPause.deadline, deadline))
+                guard now() < deadline else { throw LockstepError(.timedOut, timedOut.message, cause: error) }
+            }
+        }
+    }
+
+    private nonisolated(nonsending) func pause(until time: Int64) async throws {
+        try Task.checkCancellation()
+        if case let rest = time - now(), rest > 0 { try await sleep(for: .nanoseconds(rest)) }
     }
 }
 
@@ -106,6 +115,7 @@ extension ReplicatedHandle {
     /// ```swift
     /// let seat = try await flight.wait { try await $0.firstFreeSeat() }
     /// ```
+    @_disfavoredOverload  // With `try?`, the compiler would choose this method for a condition, and return at `false`.
     public nonisolated(nonsending) func wait<Value>(
         timeout: Duration? = nil, for value: nonisolated(nonsending) (Self) async throws -> Value?
     ) async throws -> Value {

@@ -1,3 +1,5 @@
+import Synchronization
+
 extension CallChannel {
     /// Runs a query or a direct method at one replica.
     ///
@@ -19,6 +21,8 @@ extension CallChannel {
     nonisolated(nonsending) func ask(
         _ call: EncodedCall, _ mode: QueryMode, _ consistency: Consistency, within timeout: Int64
     ) async throws -> EncodedAnswer {
+        // The replica of a group that has ended would only refuse, as if it could answer later.
+        if let failure = queue.state.withLock({ $0.failure }) { throw failure }
         let view = registry.view
         let replicas = members
         let own = replicas.first { $0.incarnation == view.me.incarnation }
