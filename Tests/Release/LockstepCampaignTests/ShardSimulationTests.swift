@@ -27,10 +27,9 @@ struct ShardSimulationTests {
         "The checkers notice each other rule that is taken out",
         arguments: ShardBug.allCases.filter { $0 != .newFormEarly })
     func notices(injectedBug: ShardBug) {
-        // These bugs show in few runs, so the search begins at the seed that has shown them last.
-        let firstSeeds: [ShardBug: UInt64] = [.noMarks: 16, .noValidation: 67]
+        // Some bugs show in few runs, and each change of the schedule moves those runs to other seeds.
         #expect(
-            (firstSeeds[injectedBug, default: 1]...200).contains {
+            (1...200).contains {
                 ShardSimulation(seed: $0, faults: [], injectedBug: injectedBug).run().violation != nil
             })
     }

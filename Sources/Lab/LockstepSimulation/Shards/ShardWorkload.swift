@@ -104,11 +104,12 @@ private final class ShardProgram: Program, @unchecked Sendable {
 
     private func run() async {
         var tuning = workload.setup.tuning
+        // Without the sizes, a slow recovery would count as a stall, and so as the discovery of an injected bug.
+        tuning.reportSizes = { [weak self] sizes in
+            if let self, isAlive { workload.sizes.insert(sizes) }
+        }
         // An injected bug must be found by the checkers of the calls, so the invariants stay out of such a run.
         if tuning.injectedBug == nil {
-            tuning.reportSizes = { [weak self] sizes in
-                if let self, isAlive { workload.sizes.insert(sizes) }
-            }
             tuning.reportViolation = { [weak self] violation in
                 guard let self, isAlive else { return }
                 world.report(Violation(.integrity, violation.description))

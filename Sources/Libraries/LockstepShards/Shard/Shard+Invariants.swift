@@ -78,13 +78,15 @@ extension Shard {
 extension ShardUpdate {
     /// Checks the shard and its keyed maps after a step, if a test or a simulation has asked for that.
     func reportViolatedInvariant() {
+        if let report = shard.tuning.reportSizes, shard.state.epoch > 0 {
+            let waiting = shard.state.holds.values.reduce(0) { $0 + 1 + $1.queue.count }
+            report([index, shard.state.pointers.slots(of: index).slotCount, waiting])
+        }
         guard let report = shard.tuning.reportViolation else { return }
         do {
             try shard.checkInvariants()
             // Before its first epoch, each shard has all the entries with which its actor begins.
             guard shard.state.epoch > 0 else { return }
-            let waiting = shard.state.holds.values.reduce(0) { $0 + 1 + $1.queue.count }
-            shard.tuning.reportSizes?([index, shard.state.pointers.slots(of: index).slotCount, waiting])
             let strays =
                 countEntries().inOtherSlots
                 + RangeSet(Slot.all).subtracting(presentSlots).ranges.map(shard.work.count).reduce(0, +)
