@@ -279,7 +279,13 @@ private func live(as child: Child, in cluster: String) async throws {
         }
         try await caller.call(["broken"])
     case .setAlarms: try await node.hostAlarms()[0].set(Array(1...10))
-    case .hostAlarms: _ = try await node.hostAlarms()
+    case .hostAlarms:
+        async let _ = node.hostAlarms()
+        // With a slow disk, the next crash would come before the last skip is stored, unless the replay waits for that.
+        for _ in 0..<300 {
+            try await node.withPausedDisk { try await Task.sleep(for: .milliseconds(200)) }
+            try await Task.sleep(for: .milliseconds(1))
+        }
     case .failEffects(let count): try await node.hostRetrier().begin(count)
     case .wait: _ = try await node.hostBrittle()
     }

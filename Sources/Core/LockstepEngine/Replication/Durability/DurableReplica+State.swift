@@ -11,12 +11,15 @@ extension DurableReplica {
         open = LogRecord(after: reader.history.end)
         comparison = reader.history.stored.comparison
         log.dropReceivedFiles()
-        if skipped != reader.history.stored.skipped || log.build != reader.history.stored.build {
+        let changesSkips = skipped != reader.history.stored.skipped
+        if changesSkips || log.build != reader.history.stored.build {
             // Queued before the first entry of the term.
             log.node.apply((log.group.name, { [log] in log.adopt(&$0, skipping: skipped) }), in: loader.session)
         }
         log.node.run(named: "lockstep-load") {
             do {
+                // A crash in the replay replaces the note of the last crash, so the skip of that crash must be stored by then.
+                if changesSkips { try loader.session.wait() }
                 try loader.load(reader, skipping: skipped, executed: [])
             } catch {
                 if !loader.session.hasEnded { throw error }
