@@ -17,12 +17,17 @@ final class WorkflowRunner: Sendable {
     /// The number of refused steps after which the code counts as a loop that ignores their errors.
     private static let refusalsMax = 1000
 
+    /// A closure that a mutex holds directly would be wrapped again at each lock.
+    private struct Undo {
+        let run: @Sendable () async throws -> Void
+    }
+
     private let journal: WorkflowJournal.KeyHandle
     private let effect: EffectID
     private let nonce: UUID
     private let input: [UInt8]
     private let replay: Mutex<Replay>
-    private let undoing = Mutex<[@Sendable () async throws -> Void]>([])
+    private let undoing = Mutex<[Undo]>([])
 
     var id: String { journal.actorKey }
 
@@ -96,7 +101,7 @@ final class WorkflowRunner: Sendable {
             }
             var errors: [String] = []
             while replay.withLock({ $0.stop == nil }), let undo = undoing.withLock({ $0.popLast() }) {
-                do { try await undo() } catch { errors.append("\(error)") }
+                do { try await undo.run() } catch { errors.append("\(error)") }
             }
             return .failure(errors.isEmpty ? error : WorkflowError.undoFailed(cause: "\(error)", errors: errors))
         }
@@ -113,7 +118,9 @@ final class WorkflowRunner: Sendable {
     /// The scope in which the results of steps are decoded.
     var scope: ReferenceScope { journal.shards.referenceScope }
 
-    func addUndo(_ undo: @escaping @Sendable () async throws -> Void) { undoing.withLock { $0.append(undo) } }
+    func addUndo(_ undo: @escaping @Sendable () async throws -> Void) {
+        undoing.withLock { $0.append(Undo(run: undo)) }
+    }
 
     /// Returns false if the journal continues here with a step of an earlier release. Otherwise the journal gets a marker.
     func isPatched(_ name: String) async throws -> Bool {
