@@ -36,7 +36,10 @@ struct ClusterVotersTests {
         try await HostCluster.with { cluster in
             let nodes = try await cluster.start("abc") + cluster.start("d")
             #expect(nodes[3].membership.voters == ["a", "b", "c"])
-            #expect(await nodes[1].refusal(of: .admit("d")) == nil)
+            // A newcomer may see its first view before the other members do.
+            _ = try await nodes[1].view { $0.members.count == 4 }
+            let refusal = await nodes[1].refusal(of: .admit("d"))
+            try #require(refusal == nil)
             #expect(nodes[1].membership.voters == ["a", "b", "c", "d"])
 
             await cluster.nodes.crash()
