@@ -2,7 +2,9 @@ import LockstepFabric
 import LockstepTesting
 import Testing
 
+@testable import Lockstep
 @testable import LockstepCluster
+@testable import LockstepEngine
 @_spi(Services) @testable import LockstepShards
 
 @Replicated(key: Int.self)
@@ -149,4 +151,31 @@ struct ShardPlanTests {
 
     @Test("The keys of three members are in one shard, before and after a fourth member has had a share")
     func shrinking() async throws { try await follow([(3, 1), (4, 4), (3, 1)]) }
+
+    @Test("A member that joins while another is leaving adds no shard")
+    func joinDuringDeparture() async throws {
+        try await withCluster(of: 3) { nodes in
+            var handles: [Counter.Sharded] = []
+            for node in nodes { handles.append(try await host(on: node)) }
+            let shards = handles[0].shards
+            try await shards.groups.withControl(within: Duration.seconds(30).nanoseconds) { control in
+                while try await control.summary().plan.hosts?.count != 3 {
+                    try await Task.sleep(for: .milliseconds(10))
+                }
+            }
+            // The member stays, as it does during a long transfer of its replicas.
+            nodes[2].lifecycle.incarnation.registry.pollers.first.run { $0.announce(.leaving) }
+            let group = try await shards.shard(0).group
+            while try await !group.hasLeavingMember() { try await Task.sleep(for: .milliseconds(10)) }
+
+            var configuration = nodes[0].configuration
+            configuration.name = "successor"
+            let successor = try await Node.join(configuration, logger: nodes[0].logger)
+            _ = try await host(on: successor)
+            // This is ten times the delay after which the actor would grow.
+            try await Task.sleep(for: .seconds(2))
+            #expect(try await shards.groupCount == 1)
+            await successor.leave()
+        }
+    }
 }
