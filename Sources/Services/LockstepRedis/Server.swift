@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(Services) import Lockstep
 import LockstepServing
 import LockstepStore
 import NIOCore
@@ -134,7 +134,13 @@ final class Server {
             try await Task.sleep(for: .milliseconds(20))
         }
         await namespace.waitForSlots()
+        // Without the users every command is refused, so a short outage delays the port, as it would delay a command.
+        let deadline = ContinuousClock.now + OutageWatch(node).timeout
         await settings.refresh()
+        while !settings.areKnown, !node.hasLeft, .now < deadline {
+            try await Task.sleep(for: .milliseconds(20))
+            await settings.refresh()
+        }
     }
 
     func begin(at address: NodeAddress) {

@@ -601,4 +601,33 @@ struct FailoverTests {
             }
         }
     }
+
+    @Test("A server that starts during a short outage of its shard refuses no command")
+    func startDuringOutage() async throws {
+        try await withTestCluster(of: 3, durable: true) { cluster in
+            @Sendable func host(on node: Node) async throws -> Namespace {
+                try await node.namespace(shardsMax: 1, placement: .replicas(1))
+            }
+            let hosting = try cluster.names.map { try cluster[$0] }.map { node in Task { try await host(on: node) } }
+            var namespaces: [String: Namespace] = [:]
+            for (name, task) in zip(cluster.names, hosting) { namespaces[name] = try await task.value }
+            let shard = try await #require(namespaces["a"]).shards.shards.shard(0)
+            let holder = try #require(shard.group.members.first).name
+            try await cluster.crash([holder])
+
+            let replies = try namespaces.filter { $0.key != holder }.map { name, namespace in
+                let node = try cluster[name]
+                return Task {
+                    let server = try await RedisServer(serving: namespace, on: node, .init(listen: "127.0.0.1:0"))
+                    defer { Task { await server.close() } }
+                    return try await RedisClient(server)("GET a")
+                }
+            }
+            // The outage outlasts the server's first attempt to read the slots, which takes five seconds.
+            try await Task.sleep(for: .seconds(7))
+            try await cluster.start([holder])
+            _ = try await host(on: cluster[holder])
+            for reply in replies { #expect(try await reply.value == "nil") }
+        }
+    }
 }
