@@ -18,7 +18,7 @@ public struct OutageWatch: Sendable {
     }
 
     /// The time for which clients wait at a node that may be back at any moment.
-    package var timeout: Duration { .seconds(5) + node.configuration.failureTimeout.clamped * 5 }
+    public var timeout: Duration { .seconds(5) + node.configuration.failureTimeout.clamped * 5 }
 
     /// Waits until clients should use another node, and returns the reason. Throws only `CancellationError`.
     public mutating func waitForOutage() async throws -> String {
