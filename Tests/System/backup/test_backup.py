@@ -234,6 +234,8 @@ def test_a_moment_before_an_upgrade_needs_its_release_or_an_option():
     with UpgradedStore() as store:
         store.connect(0)("SET", "release", 1)
         before = moment()
+        # Without a later update, the restore could take the release's last snapshot, and would leave no update to run.
+        store.connect(0)("SET", "later", 1)
         # After a kill, the next release would refuse to run the last updates.
         end_together(list(store.processes.values()), by=signal.SIGTERM)
         store.use_next_release()
