@@ -11,19 +11,14 @@ let package = Package(
         .package(url: "https://github.com/swift-server/swift-service-lifecycle.git", from: "2.6.0"),
     ],
     targets: [
-        .target(
-            name: "ShopActors",
-            dependencies: [
-                .product(name: "LockstepCoordination", package: "lockstep"),
-                .product(name: "LockstepShards", package: "lockstep"),
-                .product(name: "Logging", package: "swift-log"),
-            ]),
+        .target(name: "ShopActors", dependencies: [.product(name: "LockstepWorkflows", package: "lockstep")]),
         .executableTarget(
             name: "Shop",
             dependencies: [
                 "ShopActors",
                 .product(name: "Hummingbird", package: "hummingbird"),
                 .product(name: "LockstepServiceLifecycle", package: "lockstep"),
+                .product(name: "Logging", package: "swift-log"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             ]),
         .executableTarget(name: "ShopTool", dependencies: ["ShopActors"]),

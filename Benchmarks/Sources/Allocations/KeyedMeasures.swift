@@ -1,5 +1,5 @@
 import Foundation
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 @Replicated
 distributed actor KeyedTallies {

@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 let shardCount = 16
 let accountNames = (0..<10_000).map { "account-\($0)" }.shuffled()

@@ -167,10 +167,17 @@ package func invokeMethod(_ handle: UInt64, _ call: UnsafePointer<lockstep_call>
 @_cdecl("lockstep_outcome")
 package func askForOutcome(_ handle: UInt64, _ call: lockstep_bytes, _ timeout: Double) -> UInt64 {
     Handles.begin {
-        let handle = try (Handles.opened(handle, as: "group") as OpenActor).group
-        let group = (Duration(timeout: timeout).map(handle.within) ?? handle).group
+        let way = try (Handles.opened(handle, as: "group") as OpenActor).way
+        let limit = Duration(timeout: timeout)
         let call: CallID = try WireReader.value(in: [UInt8](call))
-        return { Outcome(value: try WireWriter.bytes(of: "\(try await group.outcome(of: call))")) }
+        return {
+            let outcome =
+                switch way {
+                case .group(let handle): try await (limit.map(handle.within) ?? handle).outcome(of: call)
+                case .shards(let shards): try await (limit.map(shards.within) ?? shards).outcome(of: call)
+                }
+            return Outcome(value: try WireWriter.bytes(of: "\(outcome)"))
+        }
     }
 }
 

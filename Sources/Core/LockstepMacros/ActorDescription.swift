@@ -19,8 +19,6 @@ struct ActorDescription {
     var properties: [Conditional<PropertyDescription>] = []
     var migrations: [Conditional<MigrationDescription>] = []
     let effectDefaults: [EffectDefault]
-    /// The types in `call(Office.self, …)`, as expressions.
-    let calledActors: [String]
     /// True for an actor of a service whose updates need no rollback.
     let checksBeforeChanging: Bool
     /// True if the user chose the actor system.
@@ -37,7 +35,6 @@ struct ActorDescription {
     init(_ declaration: ActorDeclSyntax, level: Int) {
         self.level = level
         name = declaration.name.text
-        calledActors = CalledActors.all(in: declaration)
         checksBeforeChanging =
             declaration.inheritanceClause?.inheritedTypes.contains {
                 $0.type.trimmedDescription == "ChecksBeforeChanging"

@@ -49,7 +49,6 @@ extension ActorDescription {
         items += properties.flatMap { $0.lines { $0.migrationItems(inside: name) } }
         items += migrations.flatMap { $0.lines { ["schema.add(migrationTo: \($0.level))"] } }
         items += ActorStateExpansion(actor: self).schemaItems
-        items += calledActors.map { "schema.add(called: \($0))" }
         items += keyTypeChecks
         items += effectDefaults.map(\.schemaItem)
         let body =

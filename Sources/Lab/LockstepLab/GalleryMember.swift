@@ -5,7 +5,7 @@ import LockstepCollectives
 import LockstepConsole
 import LockstepCoordination
 import LockstepSettings
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 /// A member with actors of every kind of type, for the tests and the measurements of the Python package.
 struct GalleryMember: AsyncParsableCommand {
@@ -159,7 +159,7 @@ distributed actor Visitor {
 
 @Replicated(key: Int.self)
 distributed actor Locker {
-    @Query distributed func itself() -> Locker { reference }
+    @Query distributed func itself() -> KeyHandle { handle }
 
-    @Query distributed func equals(_ other: Locker) -> Bool { other == reference }
+    @Query distributed func equals(_ other: KeyHandle) -> Bool { other == handle }
 }

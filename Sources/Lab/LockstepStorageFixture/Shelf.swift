@@ -40,7 +40,7 @@ distributed actor Shelf {
         if byTimer {
             timer(after: .zero).renewLater(rest, size: size, byTimer: true)
         } else {
-            call(Shelf.self, "shelf").renewLater(rest, size: size, byTimer: false)
+            call(Shelf.Handle(named: "shelf")).renewLater(rest, size: size, byTimer: false)
         }
     }
 

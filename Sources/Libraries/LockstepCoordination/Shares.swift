@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(Services) import Lockstep
 
 extension Node {
     /// Returns this node's share of some work, anew for each view. Each item belongs to one member; witnesses get none.

@@ -15,7 +15,7 @@
 /// try await carts[id].add(line)
 /// ```
 ///
-/// The rules of `@Replicated` apply, but an update that throws changes nothing. Each variable needs an initial value.
+/// The rules of `@Replicated` apply. Each variable needs an initial value.
 ///
 /// - Parameters:
 ///   - key: The type of the keys, a ``ShardKey``.
@@ -69,6 +69,6 @@ public macro Keyed(by parameters: String...) = #externalMacro(module: "LockstepM
 /// Marks a stored property of a sharded actor of which each shard has its own value, such as a counter of calls.
 ///
 /// The property is replicated within its shard. It does not move with any key, so a new shard begins with the initial value.
-@_documentation(visibility: internal)
+@_spi(Services)
 @attached(peer)
 public macro PerShard() = #externalMacro(module: "LockstepMacros", type: "PerShardMacro")

@@ -1,5 +1,8 @@
 import Lockstep
 
+/// The setting that lets a mirror in another region follow a cluster, as in `configuration.mirror = .noFence`.
+public typealias Mirroring = NodeConfiguration.Mirroring
+
 extension Mirroring {
     /// Creates the setting for a mirror with the given fence.
     public init(_ policy: Mirroring.Policy) { self.init(policy: policy, module: NodeModule(PrimaryServer())) }

@@ -1,5 +1,8 @@
 import Lockstep
 
+/// The HTTP port of a node, as in `configuration.monitoring = Monitoring(listen: "127.0.0.1:9400")`.
+public typealias Monitoring = NodeConfiguration.Monitoring
+
 extension Monitoring {
     /// Creates the settings of a port.
     public init(listen: NodeAddress, password: String? = nil) {

@@ -2,7 +2,7 @@ import Distributed
 import LockstepCoreTesting
 import Testing
 
-@testable import Lockstep
+@_spi(Services) @testable import Lockstep
 @testable import LockstepControlPlane
 @testable import LockstepEngine
 @testable import LockstepFixtures
@@ -190,7 +190,7 @@ distributed actor Saga: ResultAware {
     private var undone: [Int] = []
 
     distributed func pass(_ number: Int) {
-        numbers[call(NumberList.self, "list").add(number)] = number
+        numbers[call(NumberList.Handle(named: "list")).add(number)] = number
     }
 
     func effectSucceeded(_ result: EffectResult) {

@@ -3,7 +3,7 @@ import LockstepFabric
 import Synchronization
 import Testing
 
-@testable import Lockstep
+@_spi(Services) @testable import Lockstep
 @testable import LockstepEngine
 @testable import LockstepFixtures
 

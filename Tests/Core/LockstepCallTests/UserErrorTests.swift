@@ -2,7 +2,7 @@ import Distributed
 import LockstepCoreTesting
 import Testing
 
-@testable import Lockstep
+@_spi(Services) @testable import Lockstep
 @testable import LockstepControlPlane
 @testable import LockstepFixtures
 
@@ -49,7 +49,7 @@ distributed actor Pottery {
 distributed actor PotteryPatron {
     private var failures: [String] = []
 
-    distributed func order() { call(Pottery.self, "pottery").makeBroken() }
+    distributed func order() { call(Pottery.Handle(named: "pottery")).makeBroken() }
 
     func effectFailed(_ failure: EffectFailure) { failures.append(failure.reason) }
 
@@ -63,7 +63,7 @@ distributed actor ClayBuyer: ResultAware {
     private var sizes: [Int?] = []
 
     distributed func order(_ counts: [Int]) {
-        for count in counts { call(Pottery.self, "pottery").makeClay(count) }
+        for count in counts { call(Pottery.Handle(named: "pottery")).makeClay(count) }
     }
 
     func effectSucceeded(_ result: EffectResult) { sizes.append(try? result.value(as: [UInt8].self).count) }

@@ -25,7 +25,12 @@ let clientMessages: [ClientMessage] = [
             baggage: [7, 8], arguments: [1, 2, 3])),
     .request(3, .query(query)),
     .request(3, .all(query)),
-    .request(3, .past(query, .time(Timestamp(nanoseconds: 5)))),
+    .request(
+        3,
+        .query(
+            MemberCallBytes(
+                group: query.group, view: 0, way: query.way, point: .time(Timestamp(nanoseconds: 5)), patience: 1,
+                payload: query.payload))),
     .request(4, .watch("bank", clientKey, after: ChangeCursor(version: 8, index: 2))),
     .unwatch(clientKey),
     .request(5, .keep("bank", clientKey)),

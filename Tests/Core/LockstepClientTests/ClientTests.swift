@@ -2,7 +2,7 @@ import CLockstep
 import LockstepCoreTesting
 import Testing
 
-@testable import Lockstep
+@_spi(Services) @testable import Lockstep
 @testable import LockstepControlPlane
 @testable import LockstepEngine
 @testable import LockstepFixtures

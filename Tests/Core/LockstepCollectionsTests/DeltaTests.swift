@@ -4,7 +4,7 @@ import LockstepCoreTesting
 import LockstepLog
 import Testing
 
-@testable import Lockstep
+@_spi(Services) @testable import Lockstep
 
 @Replicated
 distributed actor Warehouse {

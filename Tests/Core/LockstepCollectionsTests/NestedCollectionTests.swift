@@ -4,7 +4,7 @@ import LockstepLog
 import Synchronization
 import Testing
 
-@testable import Lockstep
+@_spi(Services) @testable import Lockstep
 @testable import LockstepEngine
 
 /// Returns different texts of a thousand bytes.

@@ -3,7 +3,7 @@ import LockstepCoreTesting
 import LockstepLog
 import Testing
 
-@testable import Lockstep
+@_spi(Services) @testable import Lockstep
 @testable import LockstepControlPlane
 @testable import LockstepEngine
 @testable import LockstepFixtures

@@ -2,7 +2,7 @@ import Distributed
 import Foundation
 import Testing
 
-@testable import Lockstep
+@_spi(Services) @testable import Lockstep
 @testable import LockstepEngine
 @testable import LockstepFixtures
 

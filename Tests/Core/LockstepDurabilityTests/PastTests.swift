@@ -2,7 +2,7 @@ import Distributed
 import Synchronization
 import Testing
 
-@testable import Lockstep
+@_spi(Services) @testable import Lockstep
 @testable import LockstepControlPlane
 @testable import LockstepEngine
 @testable import LockstepFixtures
@@ -17,7 +17,7 @@ distributed actor DiaryFeeder {
     distributed func feed(_ number: Int) {
         count += 1
         publish(number)
-        call(Diary.self, "diary").add(number)
+        call(Diary.Handle(named: "diary")).add(number)
     }
 
     distributed func place() -> UpdateReceipt { UpdateReceipt(version: context.version, time: context.now) }

@@ -4,7 +4,7 @@ import LockstepCoreTesting
 import LockstepLog
 import Testing
 
-@testable import Lockstep
+@_spi(Services) @testable import Lockstep
 @testable import LockstepControlPlane
 @testable import LockstepEngine
 @testable import LockstepFixtures
@@ -283,7 +283,7 @@ distributed actor WakeUpCall {
 
     distributed func set() { timer(after: .milliseconds(1)).ring() }
 
-    distributed func tellDiary() { call(Diary.self, "diary").add(rings) }
+    distributed func tellDiary() { call(Diary.Handle(named: "diary")).add(rings) }
 
     distributed func ring() { rings += 1 }
 

@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(Services) import Lockstep
 import Testing
 
 struct FNV1aTests {

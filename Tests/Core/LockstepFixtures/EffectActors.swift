@@ -62,13 +62,13 @@ distributed actor Till {
     private var books: GroupID = "books"
     private var failures: [String] = []
 
-    distributed func sell(_ amount: Int) { call(Books.self, books).post(amount) }
+    distributed func sell(_ amount: Int) { call(Books.Handle(named: books)).post(amount) }
 
     distributed func sellMany(_ count: Int) {
-        for number in 0..<count { call(Books.self, books).post(number) }
+        for number in 0..<count { call(Books.Handle(named: books)).post(number) }
     }
 
-    distributed func sell(list amounts: [Int]) { call(Books.self, books).post(list: amounts) }
+    distributed func sell(list amounts: [Int]) { call(Books.Handle(named: books)).post(list: amounts) }
 
     distributed func sendReceipt(_ number: Int) -> EffectID { perform(.receipt(number: number)) }
 

@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(Services) import Lockstep
 import Testing
 
 /// Uses only API that another module could use too; otherwise this would not compile.

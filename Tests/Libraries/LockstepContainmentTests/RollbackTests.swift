@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 import LockstepTesting
 import Synchronization
 import Testing
@@ -17,7 +17,7 @@ private distributed actor Desk {
         seats.append(seat)
         names[seat] = "guest"
         timer("reminder", after: .seconds(60)).remind(seat)
-        call(Desk.self, "copy").remind(seat)
+        call(Desk.Handle(named: "copy")).remind(seat)
         perform(.mail(seat))
         publish(.booked(seat))
         if seat < 0 { throw Refused() }
@@ -32,7 +32,7 @@ private distributed actor Desk {
 private distributed actor Table {
     private var cents = KeyedMap<String, Int>()
 
-    @Keyed(by: "account") distributed func order(for account: String) { call(Desk.self, "desk").book(-1) }
+    @Keyed(by: "account") distributed func order(for account: String) { call(Desk.Handle(named: "desk")).book(-1) }
 
     func effectFailed(_ failure: EffectFailure) {
         credit("a", -5)

@@ -1,5 +1,5 @@
 import Glibc
-import LockstepShards
+@_spi(Services) import LockstepShards
 import LockstepTesting
 import Synchronization
 import Testing

@@ -1,7 +1,7 @@
 import LockstepTesting
 import Testing
 
-@testable import Lockstep
+@_spi(Services) @testable import Lockstep
 @testable import LockstepControlPlane
 @testable import LockstepCoordination
 

@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(Services) import Lockstep
 import LockstepTesting
 
 @testable import LockstepCoordination

@@ -1,5 +1,5 @@
 import Distributed
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 /// The calls that the releases of a ledger share. All amounts are euros.
 protocol LedgerCalls: ShardedHandle {

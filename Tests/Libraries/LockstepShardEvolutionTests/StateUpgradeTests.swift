@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Lockstep
+@_spi(Services) @testable import Lockstep
 @testable import LockstepEncoding
 
 @Suite("A release must have a place for the state of the release before it")

@@ -1,5 +1,5 @@
 import Distributed
-import LockstepShards
+@_spi(Services) import LockstepShards
 import LockstepTesting
 
 struct Overdrawn: Error, Codable, Equatable { let missing: Int }
@@ -78,7 +78,7 @@ distributed actor Payroll: ResultAware {
     private var results: [Int] = []
 
     distributed func pay(_ amount: Int, from payer: String, to payee: String) {
-        call(Accounts.self, "accounts", shards: 1).transfer(amount, from: payer, to: payee)
+        call(Accounts.Sharded(named: "accounts")).transfer(amount, from: payer, to: payee)
     }
 
     func effectSucceeded(_ result: EffectResult) { results.append((try? result.value()) ?? .min) }

@@ -1,5 +1,5 @@
 import Foundation
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 struct Declined: Error, Codable, Equatable { let amount: Int }
 
@@ -45,9 +45,11 @@ distributed actor Basket: ResultAware {
 
     distributed func expire() { delete() }
 
-    distributed func pay(_ amount: Int) { call(Till.self, "till").charge(amount, for: key) }
+    distributed func pay(_ amount: Int) { call(Till.Handle(named: "till")).charge(amount, for: key) }
 
-    distributed func send(_ text: String, to other: String) { call(Basket.self, "baskets", key: other).append(text) }
+    distributed func send(_ text: String, to other: String) {
+        call(Basket.Sharded(named: "baskets")[other]).append(text)
+    }
 
     distributed func append(_ text: String) { note?.append(text) }
 

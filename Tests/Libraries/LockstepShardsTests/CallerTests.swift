@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 import LockstepTesting
 import Testing
 
@@ -58,8 +58,8 @@ distributed actor Turnstile {
 @Replicated(key: Int.self)
 distributed actor Cloakroom {}
 
-extension Cloakroom: ClientAware {
-    func sessionEnded(_ session: SessionKey) {}
+extension Cloakroom: ViewAware {
+    func viewChanged(_ view: GroupView) {}
 }
 
 @Suite("The callers of a sharded actor", .timeLimit(.minutes(2)))
@@ -160,7 +160,7 @@ struct CallerTests {
         }
     }
 
-    @Test("An actor by key that waits for the ends of sessions is not hosted")
+    @Test("An actor by key that waits for view changes is not hosted")
     func keylessHandler() async throws {
         try await withTestCluster(of: 1) { cluster in
             let error = await #expect(throws: LockstepError.self) {

@@ -4,7 +4,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
-@testable import LockstepShards
+@_spi(Services) @testable import LockstepShards
 
 @Replicated
 distributed actor Crates {

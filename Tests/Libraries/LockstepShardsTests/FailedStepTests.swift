@@ -1,7 +1,7 @@
 import Distributed
 import Foundation
 import LockstepLog
-import LockstepShards
+@_spi(Services) import LockstepShards
 import LockstepTesting
 import Logging
 import Synchronization
@@ -64,7 +64,7 @@ private distributed actor Agency {
 private distributed actor Traveller: ResultAware {
     private var confirmations = 0
 
-    distributed func book() { call(Agency.self, "agency").confirm() }
+    distributed func book() { call(Agency.Handle(named: "agency")).confirm() }
     @Query distributed func confirmed() -> Int { confirmations }
 
     func effectSucceeded(_ result: EffectResult) {

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@testable import LockstepShards
+@_spi(Services) @testable import LockstepShards
 
 @Suite("UUID, Date and Decimal as keys")
 struct FoundationKeyTests {

@@ -1,5 +1,5 @@
 import Foundation
-import LockstepShards
+@_spi(Services) import LockstepShards
 import LockstepTesting
 import Testing
 
@@ -15,14 +15,14 @@ protocol Saving: DistributedActor where ActorSystem == LockstepSystem {
 extension References {
     @Replicated(key: UUID.self)
     distributed actor Purse: Saving {
-        typealias Change = Purse
+        typealias Change = KeyHandle
 
         private var coins = 0
-        private var heir: Purse?
+        private var heir: KeyHandle?
 
         distributed func save(_ amount: Int, times: Int = 1) -> Int {
             coins += amount * times
-            publish(reference)
+            publish(handle)
             return coins
         }
 
@@ -32,10 +32,10 @@ extension References {
             withActor(other) { $0.coins += amount }
         }
 
-        distributed func appoint(_ purse: Purse) { heir = purse }
+        distributed func appoint(_ purse: KeyHandle) { heir = purse }
         distributed func bequeath() { if let heir { call(heir).save(coins) } }
         @Query distributed func saved() -> Int { coins }
-        @Query distributed func appointed() -> Purse? { heir }
+        @Query distributed func appointed() -> KeyHandle? { heir }
     }
 }
 
@@ -60,14 +60,14 @@ struct KeyReferenceTests {
                 #expect(try await stub.save(2, times: 2) == 5)
                 try await stub.give(2, to: heir)
                 #expect(try await stub.saved() == 3)
-                try await purse.appoint(purses[heir].reference)
+                try await purse.appoint(purses[heir])
             }
             try await purses.shards.resize(to: 3)
             for purse in references { #expect(try await purse.appointed()?.saved() == 16) }
 
             var changes = try await purses[heir].changes.makeAsyncIterator()
             try await references[0].bequeath()
-            var published: Purse?
+            var published: Purse.KeyHandle?
             if case .change(let purse, _) = try await changes.next() { published = purse }
             #expect(try await published?.saved() == 19)
         }
@@ -91,14 +91,14 @@ struct KeyReferenceTests {
         }
     }
 
-    @Test("A reference that a node has received keeps working after the node has rejoined")
+    @Test("A handle that a node has received keeps working after the node has rejoined")
     func rejoined() async throws {
         try await withTestCluster(of: 3) { cluster in
             var handles: [Purse.Sharded] = []
             for name in cluster.names {
                 handles.append(try await cluster[name].host("purses", shards: 1) { Purse(actorSystem: $0) })
             }
-            let purse = try handles[2][UUID()].reference
+            let purse = handles[2][UUID()]
             try await purse.appoint(purse)
             let received = try #require(try await purse.appointed())
             #expect(try await received.save(1) == 1)

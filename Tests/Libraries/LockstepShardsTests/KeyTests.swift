@@ -1,7 +1,7 @@
 import LockstepTesting
 import Testing
 
-@testable import LockstepShards
+@_spi(Services) @testable import LockstepShards
 
 @Suite("Keys and slots")
 struct KeyTests {

@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 import LockstepTesting
 import Testing
 
@@ -27,7 +27,7 @@ distributed actor SeatTable {
     @Keyed(by: "seats")
     distributed func charge(_ amount: Int, for seats: [String]) {
         for seat in seats {
-            charges[call(Till.self, "till").charge(amount, for: seat)] = seat
+            charges[call(Till.Handle(named: "till")).charge(amount, for: seat)] = seat
             owed[seat] = amount
         }
     }

@@ -4,7 +4,7 @@ import Synchronization
 import Testing
 
 @testable import LockstepEngine
-@testable import LockstepShards
+@_spi(Services) @testable import LockstepShards
 
 @Replicated(key: Int.self)
 distributed actor Payer: ResultAware {
@@ -16,7 +16,7 @@ distributed actor Payer: ResultAware {
     distributed func receive() { received += 1 }
 
     distributed func send(to others: [Int]) {
-        for other in others { call(Payer.self, "payees", key: other).receive() }
+        for other in others { call(Payer.Sharded(named: "payees")[other]).receive() }
     }
 
     distributed func planGifts(_ count: Int, to other: Int) {
@@ -58,7 +58,7 @@ distributed actor Offers {
 distributed actor Broker {
     private var failures: [String] = []
 
-    distributed func offer(at offers: Offers) { call(offers).offer(1, 2) }
+    distributed func offer(at offers: Offers.Sharded) { call(offers).offer(1, 2) }
 
     @Query distributed func failure() -> String? { failures.first }
 
@@ -77,7 +77,7 @@ distributed actor LateReceiver {
 /// An actor whose updates take steps of its shard's protocol that a test cannot cause at the right moment.
 @Replicated
 distributed actor Forwarder {
-    @Keyed(by: "key") distributed func send(_ key: Int) { call(Payer.self, "payees", key: key).receive() }
+    @Keyed(by: "key") distributed func send(_ key: Int) { call(Payer.Sharded(named: "payees")[key]).receive() }
 
     /// Replaces an overdue timer by an earlier timer in a new shard, and returns whether that timer counts as overdue.
     distributed func replaceTimer(capacity: Int) throws -> Bool {
@@ -108,7 +108,7 @@ distributed actor Forwarder {
 distributed actor Foreman: ResultAware {
     private var heard: [String] = []
 
-    distributed func send(to key: Int) { call(Payer.self, "payees", key: key).receive() }
+    distributed func send(to key: Int) { call(Payer.Sharded(named: "payees")[key]).receive() }
 
     @Query distributed func outcomes() -> [String] { heard }
 
@@ -357,7 +357,7 @@ struct KeyedActorHazardTests {
         try await withTestCluster(of: 1) { cluster in
             _ = try await cluster["a"].host("offers") { Offers(actorSystem: $0) }
             let broker = try await cluster["a"].host("broker") { Broker(actorSystem: $0) }
-            try await broker.offer(at: Offers.resolve(id: "offers", using: cluster["a"].actorSystem))
+            try await broker.offer(at: Offers.Sharded(named: "offers"))
             try await waitUntil { try await broker.failure()?.contains("is hosted without shards") == true }
         }
     }
@@ -395,7 +395,7 @@ struct KeyedActorHazardTests {
             for id in (0..<20).map({ _ in UUID() }) {
                 _ = try await purses[id].add(5)
                 let name = ActorID("purses", key: id.uuidString)
-                let purse = try Plain.Purse.resolve(id: name, using: purses.shards.actorSystem)
+                let purse = try Plain.Purse.resolve(id: name, using: cluster["a"].actorSystem)
                 if let sum = try? await purse.sum(with: UUID()), sum != 205 { wrong += 1 }
             }
             #expect(wrong == 0)

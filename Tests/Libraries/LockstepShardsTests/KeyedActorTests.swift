@@ -32,7 +32,8 @@ struct KeyedActorTests {
             let baskets = try await host(on: cluster)
             for (count, key) in keys.enumerated() { try await baskets[key].add(count) }
             #expect(try await baskets[keys[7]].pipeline.add().value == 8)
-            #expect(try await baskets[keys[9]].reference.add(2) == 11)
+            #expect(
+                try await Basket.resolve(id: baskets[keys[9]].actorID, using: cluster["a"].actorSystem).add(2) == 11)
             #expect(try await baskets["unused"].size == 0)
             try await baskets[keys[1]].expire()
             #expect(try await baskets.count == 38)

@@ -1,5 +1,5 @@
 import Dispatch
-import LockstepShards
+@_spi(Services) import LockstepShards
 import LockstepTesting
 import Testing
 

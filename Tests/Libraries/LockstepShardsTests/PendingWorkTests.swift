@@ -4,7 +4,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
-@testable import LockstepShards
+@_spi(Services) @testable import LockstepShards
 
 enum PendingWork: String, CaseIterable, Codable, Sendable {
     case timer = "a pending timer: Desk lacks the method \"remind(_:)\""
@@ -19,13 +19,14 @@ private enum Old {
     distributed actor Desk {
         enum Effect: Codable, Sendable { case mail(to: String) }
 
+        private let office = Office.Handle(named: "office")
         private var reminders = KeyedMap<String, Int>()
 
         distributed func leave(_ work: PendingWork) {
             switch work {
             case .timer: timer(after: .seconds(3600)).remind(["ann"])
             case .effect: perform(.mail(to: "ann"))
-            case .call: call(Office.self, "office").file(1)
+            case .call: call(office).file(1)
             }
         }
 
@@ -43,9 +44,10 @@ private enum New {
     distributed actor Desk {
         enum Effect: Codable, Sendable { case mail(to: String, subject: String) }
 
+        private let office = Office.Handle(named: "office")
         private var reminders = KeyedMap<String, Int>()
 
-        distributed func leave(_ work: PendingWork) { call(Office.self, "office").file(1, under: "a") }
+        distributed func leave(_ work: PendingWork) { call(office).file(1, under: "a") }
     }
 }
 

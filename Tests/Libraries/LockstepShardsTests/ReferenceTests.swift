@@ -3,7 +3,7 @@ import Testing
 
 @testable import Lockstep
 @testable import LockstepEngine
-@testable import LockstepShards
+@_spi(Services) @testable import LockstepShards
 
 @Resolvable
 protocol Tallying: DistributedActor where ActorSystem == LockstepSystem {
@@ -56,7 +56,7 @@ enum References {
         distributed func set(_ value: Int) { sum = value }
         distributed var total: Int { sum }
         distributed func meet(_ other: Tally) { peer = other }
-        distributed func tellPeer(_ amount: Int) { if let peer { call(peer).add(amount) } }
+        distributed func tellPeer(_ amount: Int) { if let peer { call(Handle(named: peer.id.group)).add(amount) } }
         distributed func refuse() throws { throw Elsewhere(tally: self) }
         @Query distributed func knownPeer() -> Tally? { peer }
 
@@ -222,7 +222,7 @@ struct ReferenceTests {
             let node = try cluster["a"]
             try await node.hostTally("one")
             let handle = try await node.host("index", shards: 2) { Index(actorSystem: $0) }
-            let system = isClient ? try await node.connectClient().actorSystem : handle.shards.actorSystem
+            let system = isClient ? try await node.connectClient().actorSystem : node.actorSystem
             let names = (0..<12).map { "name \($0)" }
             let stub = try $Listing.resolve(id: "index", using: system)
             try await stub.list(.resolve(id: "one", using: system), under: names)

@@ -3,7 +3,7 @@ import LockstepTesting
 import Synchronization
 import Testing
 
-@testable import LockstepShards
+@_spi(Services) @testable import LockstepShards
 
 /// The kinds of errors that a method can throw.
 enum ThrownKind: String, Codable, CaseIterable {

@@ -1,6 +1,7 @@
 import FoundationEssentials
 import LockstepLog
 import LockstepProcesses
+@_spi(Services) import LockstepShards
 import LockstepStorage
 import LockstepTesting
 import Synchronization

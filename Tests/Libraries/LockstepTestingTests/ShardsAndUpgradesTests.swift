@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 import LockstepTesting
 import Synchronization
 import Testing

@@ -25,7 +25,7 @@ distributed actor Meter {
     distributed func relay(inSeconds seconds: Int) { timer(after: .seconds(seconds)).callOther(seconds) }
 
     distributed func callOther(_ seconds: Int) {
-        call(Meter.self, "other").add(inSeconds: seconds)
+        call(Meter.Handle(named: "other")).add(inSeconds: seconds)
     }
 
     distributed func time() -> Timestamp { context.now }

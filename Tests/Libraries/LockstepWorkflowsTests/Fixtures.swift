@@ -29,7 +29,7 @@ distributed actor Diary {
 
     distributed func note(_ entry: String) { entries.append(entry) }
 
-    distributed func begin(_ id: String) throws { try startWorkflow(trips, id: id, 7) }
+    distributed func begin(_ id: String) { startWorkflow(trips, id: id, 7) }
 
     @Query distributed func all() -> [String] { entries }
 }

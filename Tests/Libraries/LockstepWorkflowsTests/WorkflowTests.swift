@@ -1,4 +1,5 @@
 import Foundation
+@_spi(Services) import Lockstep
 import LockstepTesting
 import LockstepWorkflows
 import Testing
@@ -15,8 +16,9 @@ struct WorkflowTests {
             let place = try await seats["a"].reserve(for: steps.id)
             let before = try await diary.all()
             try await diary.note("handle")
-            try await Diary.resolve(id: "diary", using: seats.shards.actorSystem).note("reference")
-            _ = try await seats["b"].reference.reserve(for: steps.id)
+            let system = seats.shards.referenceScope.system(LockstepSystem.self)
+            try await Diary.resolve(id: "diary", using: system).note("reference")
+            _ = try await Seats.resolve(id: seats["b"].actorID, using: system).reserve(for: steps.id)
             let work = try await steps.perform("work") { _ in outside.add("work") > 0 }
             try await steps.sleep(for: .seconds(3600))
             return "\(input) \(place) \(before) \(work) \(try await seats["b"].history())"
@@ -100,12 +102,14 @@ struct WorkflowTests {
                     == .noSuchActor)
             try await workflow.start(0)
             for text in ["a", "b"] { try await workflow.send(approval, text) }
+            try await workflow.send(Signal("unexpected"))
             try await workflow.send(Signal("go"))
             try await workflow.status { $0.stepCount == 3 && $0.step == #"signal "approval""# }
             try await workflow.send(approval, "c")
             try await workflow.status { $0.stepCount == 4 && $0.step != nil }
             try await cluster.advanceClock(by: .seconds(3600))
             #expect(try await workflow.result() == "abc")
+            #expect(try await workflow.status.unreceivedSignals == ["unexpected"])
             #expect(
                 await #expect(throws: LockstepError.self) { try await workflow.send(approval, "") }?.code == .invalid)
         }

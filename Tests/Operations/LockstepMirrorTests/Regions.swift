@@ -3,7 +3,7 @@ import Glibc
 import Lockstep
 import LockstepLog
 import LockstepProcesses
-import LockstepShards
+@_spi(Services) import LockstepShards
 import LockstepTesting
 import Logging
 import Testing

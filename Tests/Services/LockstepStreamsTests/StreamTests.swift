@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(Services) import Lockstep
 import LockstepTesting
 import Synchronization
 import Testing

@@ -221,18 +221,14 @@ def audit_stock(shop, paid):
     sold = collections.Counter(item for items in paid.values() for item in items)
     assert sold[SCARCE] <= SUPPLY[SCARCE]
     expected = {item: {"price": PRICES[item], "available": SUPPLY[item] - sold[item], "sold": sold[item]} for item in ITEMS}
-
-    def stock():
-        return {item: shop.ask("GET", f"/items/{item}") for item in ITEMS}
-
-    # The pieces of the last declined cart may still be on their way back.
-    until(lambda: stock() == expected, lambda: f"the stock is {expected}, and not {stock()}")
+    assert {item: shop.ask("GET", f"/items/{item}") for item in ITEMS} == expected
 
 
 def audit_payments(shop, paid):
     bills = {cart: sum(PRICES[item] for item in items) for cart, items in paid.items()}
     charges = [json.loads(file.read_text(), parse_float=Decimal) for file in shop.folder.glob("data/charges/*.json")]
     assert sorted((charge["cart"], charge["amount"]) for charge in charges) == sorted(bills.items())
+    assert not list(shop.folder.glob("data/refunds/*"))
     assert shop.ask("GET", "/revenue") == {"revenue": sum(bills.values())}
 
 

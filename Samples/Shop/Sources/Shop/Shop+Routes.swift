@@ -48,7 +48,7 @@ extension Shop {
             }
         #endif
 
-        router.get("revenue") { _, _ in ["revenue": try await payments.revenue()] }
+        router.get("revenue") { _, _ in ["revenue": try await till.revenue()] }
         router.get("ready") { _, _ -> HTTPResponse.Status in
             if let reason = await node.report().notReady { throw HTTPError(.serviceUnavailable, message: reason) }
             return .ok

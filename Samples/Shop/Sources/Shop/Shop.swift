@@ -3,20 +3,19 @@ import Hummingbird
 import LockstepServiceLifecycle
 import LockstepShards
 import Logging
-import ServiceLifecycle
 import ShopActors
 
 #if Release2
     typealias Cart = SecondRelease.Cart
 #endif
 
-/// One member of the shop: replicas of the actors, a cashier and a web server.
+/// One member of the shop: replicas of the actors, the checkouts and a web server.
 @main
 struct Shop {
     let node: Node
     let carts: Cart.Sharded
     let items: Item.Sharded
-    let payments: Payments.Handle
+    let till: Till.Handle
 
     static func main() async {
         let arguments = CommandLine.arguments
@@ -41,25 +40,17 @@ struct Shop {
             node: node,
             carts: node.host("carts", options: durable) { Cart(actorSystem: $0) },
             items: node.host("items", options: durable) { Item(actorSystem: $0) },
-            payments: node.host("payments", options: durable) { Payments(actorSystem: $0) })
-        let cashier = try await Cashier(on: node, payments: shop.payments, charge: PretendProvider.charge)
+            till: node.host("till", options: durable) { Till(actorSystem: $0) })
+        try await hostCheckouts(
+            on: node, options: durable, items: shop.items, till: shop.till, provider: PretendProvider()
+        ) {
+            try await shop.carts[$0].advance(to: $1)
+        }
 
-        // On SIGTERM the web server stops first, then the cashier, and the node leaves last.
+        // On SIGTERM the web server stops first, and then the node leaves.
         let application = Application(
             router: shop.router(), configuration: .init(address: .hostname("127.0.0.1", port: port)),
-            services: [NodeService(node), CashierService(cashier: cashier)], logger: logger)
+            services: [NodeService(node)], logger: logger)
         try await application.runService()
-    }
-}
-
-private struct CashierService: Service {
-    let cashier: Cashier
-
-    func run() async throws {
-        do {
-            try await cancelWhenGracefulShutdown(cashier.work)
-        } catch is CancellationError {
-            // The member is shutting down, and another cashier takes over.
-        }
     }
 }

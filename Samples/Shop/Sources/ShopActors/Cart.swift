@@ -1,14 +1,13 @@
 import Foundation
-import LockstepShards
+import LockstepWorkflows
 
 /// One customer's cart, from its first item to the end of its checkout.
 @Replicated(key: UUID.self)
-package distributed actor Cart: ResultAware {
+package distributed actor Cart {
     package typealias Change = CartChange
 
     private var items: [String] = []
     private var status = CartStatus.open
-    private var card = ""
 
     package init(actorSystem: LockstepSystem) { self.actorSystem = actorSystem }
 
@@ -25,33 +24,17 @@ package distributed actor Cart: ResultAware {
     /// Begins the checkout. A second call does nothing, so a customer without an answer may ask again.
     package distributed func checkOut(card: String) throws(CartError) {
         guard status == .open else { return }
-        guard let first = items.first else { throw .empty }
-        self.card = card
+        guard !items.isEmpty else { throw .empty }
         cancelTimer("expiry")
         become(.reserving)
-        call(Item.self, "items", key: first).takeAll(items)
+        // A cart's key can be used again after the cart has expired, so each checkout gets an ID of its own.
+        startWorkflow(checkout, id: "\(context.uuid())", Order(cart: key, items: items, card: card))
     }
 
-    package func effectSucceeded(_ result: EffectResult) {
-        // Only `takeAll` has a result.
-        guard status == .reserving, let price = try? result.value(as: Decimal.self) else { return }
-        become(.paying)
-        call(Payments.self, "payments").request(Payment(id: context.uuid(), cart: key, card: card, amount: price))
-    }
-
-    package func effectFailed(_ failure: EffectFailure) {
-        guard status == .reserving else { return }
-        become(failure.error is SoldOut ? .soldOut : .open)
-        expireLater()
-    }
-
-    /// Ends the checkout. `Payments` calls this exactly once.
-    distributed func finish(isPaid: Bool) {
-        become(isPaid ? .paid : .declined)
-        expireLater()
-        if !isPaid {
-            for item in items { call(Item.self, "items", key: item).putBack() }
-        }
+    /// Takes the news of the checkout.
+    package distributed func advance(to next: CartStatus) {
+        become(next)
+        if next != .paying { expireLater() }
     }
 
     distributed func expire() {

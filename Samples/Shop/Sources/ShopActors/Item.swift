@@ -37,9 +37,15 @@ package distributed actor Item {
         return price
     }
 
-    distributed func putBack() {
-        shelf.available += 1
-        shelf.sold -= 1
+    /// Undoes `takeAll`.
+    @Keyed(by: "items")
+    distributed func putBack(_ items: [String]) {
+        for item in items {
+            withActor(item) {
+                $0.shelf.available += 1
+                $0.shelf.sold -= 1
+            }
+        }
     }
 
     private func take() throws -> Decimal {

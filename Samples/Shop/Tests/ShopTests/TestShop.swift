@@ -1,46 +1,85 @@
 import Foundation
-import LockstepShards
 import LockstepTesting
+import LockstepWorkflows
+import Synchronization
 
 @testable import ShopActors
 
-/// The shop's actors on three durable nodes in this process, with ten teas at 4 and one pot at 20.
+/// A payment provider that records each attempt, and fails while it is down.
+final class TestProvider: PaymentProvider {
+    struct Down: Error {}
+
+    let isDown = Atomic(false)
+    let attempts = Mutex<[Payment]>([])
+
+    func charge(_ payment: Payment) throws {
+        attempts.withLock { $0.append(payment) }
+        if isDown.load(ordering: .relaxed) { throw Down() }
+        if payment.card == "declined" { throw CardDeclined() }
+    }
+
+    func refund(_ payment: Payment) {}
+}
+
+/// The shop's actors on one node.
+struct Member<Carts: Sendable> {
+    let carts: Carts
+    let items: Item.Sharded
+    let till: Till.Handle
+
+    init(
+        on node: Node, _ carts: Carts, _ provider: TestProvider,
+        report: @escaping @Sendable (UUID, CartStatus) async throws -> Void
+    ) async throws {
+        self.carts = carts
+        items = try await node.host("items", shards: 2, options: TestShop.durable) { Item(actorSystem: $0) }
+        till = try await node.host("till", options: TestShop.durable) { Till(actorSystem: $0) }
+        try await hostCheckouts(
+            on: node, options: TestShop.durable, items: items, till: till, provider: provider, report: report)
+    }
+}
+
+/// The shop on three durable nodes in this process, with ten teas at 4 and one pot at 20.
 struct TestShop {
+    static let durable = GroupOptions(durability: .everyMember)
+
     let cluster: TestCluster
-    let carts: TestGroup<Cart.Sharded>
-    let items: TestGroup<Item.Sharded>
-    let payments: TestGroup<Payments.Handle>
+    let members: TestGroup<Member<Cart.Sharded>>
+    let provider: TestProvider
 
     static func run(_ test: (TestShop) async throws -> Void) async throws {
         try await withTestCluster(of: 3, durable: true) { cluster in
-            let shop = try await TestShop(
-                cluster: cluster,
-                carts: cluster.host("carts", shards: 2) { Cart(actorSystem: $0) },
-                items: cluster.host("items", shards: 2) { Item(actorSystem: $0) },
-                payments: cluster.host("payments") { Payments(actorSystem: $0) })
-            try await shop.items["a"]["tea"].receive(10, at: 4)
-            try await shop.items["a"]["pot"].receive(1, at: 20)
-            try await test(shop)
+            let provider = TestProvider()
+            let members = try await cluster.setUp("shop") { node in
+                let carts = try await node.host("carts", shards: 2, options: durable) { Cart(actorSystem: $0) }
+                return try await Member(on: node, carts, provider) { try await carts[$0].advance(to: $1) }
+            }
+            try await members["a"].items["tea"].receive(10, at: 4)
+            try await members["a"].items["pot"].receive(1, at: 20)
+            try await test(TestShop(cluster: cluster, members: members, provider: provider))
         }
     }
+
+    subscript(name: String) -> Member<Cart.Sharded> { get throws { try members[name] } }
 
     /// Fills a new cart, and returns its key.
     func cart(with pieces: String...) async throws -> UUID {
         let cart = UUID()
-        for item in pieces { try await carts["a"][cart].add(item) }
+        for item in pieces { try await self["a"].carts[cart].add(item) }
         return cart
     }
 
-    /// Waits until the calls between the actors have run.
-    func finishCalls() async throws { try await cluster.advanceClock(by: .zero) }
+    /// Checks a cart out, and returns when the first attempt to charge its card has failed.
+    func checkOutWhileProviderIsDown(_ cart: UUID, card: String) async throws {
+        provider.isDown.store(true, ordering: .relaxed)
+        try await self["a"].carts[cart].checkOut(card: card)
+        while provider.attempts.withLock(\.isEmpty) { try await Task.sleep(for: .milliseconds(10)) }
+    }
 
-    /// Settles the next payment in place of a cashier, and returns that payment.
-    @discardableResult
-    func settleNext(isPaid: Bool) async throws -> Payment {
-        let payment: Payment = try await payments["a"].wait { try await $0.next() }
-        try await payments["a"].settle(payment.id, isPaid: isPaid)
-        try await finishCalls()
-        return payment
+    /// Lets the provider answer again, and skips the pause before the next attempt.
+    func repairProvider() async throws {
+        provider.isDown.store(false, ordering: .relaxed)
+        try await cluster.advanceClock(by: .seconds(60))
     }
 }
 

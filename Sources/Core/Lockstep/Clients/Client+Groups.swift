@@ -51,13 +51,19 @@ extension Client {
         as identity: SessionKey? = nil
     ) async throws -> Group<Replica> {
         try group.check()
-        let channel = ClientChannel(self, group, schema, policy, changesKept: configuration.changesKept, renews: renews)
-        {
+        let channel = channel(to: group, of: Replica.self, schema, through: policy, renews: renews)
+        try await channel.open(as: identity)
+        return Group(channel)
+    }
+
+    /// Returns a channel that has no session yet.
+    func channel<Replica: ReplicatedActor>(
+        to group: GroupID, of type: Replica.Type, _ schema: ActorSchema, through policy: MemberPolicy, renews: Bool
+    ) -> ClientChannel {
+        ClientChannel(self, group, schema, policy, changesKept: configuration.changesKept, renews: renews) {
             [scope = core.referenceScope] bytes in
             let change: Replica.Change = try scope.value(in: bytes)
             return change
         }
-        try await channel.open(as: identity)
-        return Group(channel)
     }
 }

@@ -17,7 +17,7 @@ import Synchronization
 public final class Client: Sendable {
     /// The configuration that the client connected with.
     public let configuration: ClientConfiguration
-    /// The actor system with which this client resolves references: see <doc:References>.
+    /// The actor system with which this client resolves references: see <doc:Handles>.
     public let actorSystem: LockstepSystem
     let core: ClientCore
     private let workers = Mutex<[Worker]>([])

@@ -126,12 +126,22 @@ package final class ClientSession: @unchecked Sendable {
     private let heardAt = Atomic<Int64>(0)
     /// True once the session has ended with ``LockstepError/Code/sessionExpired``. Any task may read it.
     let hasExpired = Atomic(false)
+    /// True once the session has ended with ``LockstepError/Code/groupDeleted``. Any task may read it.
+    let isOfDeletedGroup = Atomic(false)
 
     init(_ group: GroupID, _ policy: MemberPolicy, schema: [UInt8], changes: ClientChanges) {
         self.group = group
         self.policy = policy
         self.schema = schema
         self.changes = changes
+    }
+
+    /// Fails all further calls, and ends the changes. The first error stays.
+    func end(because error: LockstepError) {
+        failure = failure ?? error
+        hasExpired.store(failure?.code == .sessionExpired, ordering: .releasing)
+        isOfDeletedGroup.store(failure?.code == .groupDeleted, ordering: .releasing)
+        changes.feed.end(because: error)
     }
 
     /// The time for which the group may not have heard from the client.

@@ -64,17 +64,24 @@ final class ClientChannel: ClientCalling {
     var silence: Int64 { session.silence }
     var members: [ClusterView.Member] { core.orders.members }
 
-    func open(as identity: SessionKey? = nil) async throws {
+    /// True once the group is known to be deleted.
+    var isDeleted: Bool { session.isOfDeletedGroup.load(ordering: .acquiring) }
+
+    func open(as identity: SessionKey? = nil) async throws { try await open(session, as: identity) }
+
+    /// Lets the first call of a new channel open a session, as the first call after an expired session does.
+    func openAtFirstCall() {
+        assert(renews, "only a channel that renews its session can open it later")
+        session.end(because: LockstepError(.sessionExpired, "The client has no session with \"\(group)\" yet."))
+    }
+
+    private func open(_ session: ClientSession, as identity: SessionKey?) async throws {
         guard session.schema.count <= ClientLimit.changeBytesMax else {
             throw LockstepError(
                 .messageTooLarge,
                 "The description of the actor takes \(session.schema.count) bytes; the limit for a client is \(ClientLimit.changeBytesMax). Split the actor."
             )
         }
-        try await open(session, as: identity)
-    }
-
-    private func open(_ session: ClientSession, as identity: SessionKey?) async throws {
         let reply = PendingReply(onCancel: .ends)
         let content = ClientCall.Content.open(nonce: randomNumber(), identity: identity)
         core.orders.give(.submit(call(content, reply, in: session, deadline: nil)))

@@ -644,9 +644,7 @@ package final class ClientLoop: SocketLoop {
     }
 
     private func end(_ session: ClientSession, _ error: LockstepError) {
-        session.failure = session.failure ?? error
-        session.hasExpired.store(session.failure?.code == .sessionExpired, ordering: .releasing)
-        session.changes.feed.end(because: error)
+        session.end(because: error)
         sessions.removeAll { $0 === session }
         unwatch(session)
     }
@@ -765,10 +763,10 @@ extension ClientCall {
             // Leave time to report which members have not answered.
             let asksAll = question.target == .all
             let bytes = MemberCallBytes(
-                group: session.group, view: 0, way: question.way, mode: question.mode,
+                group: session.group, view: 0, way: question.way, mode: question.mode, point: question.point,
                 patience: asksAll ? timeout / 4 * 3 : timeout,
                 payload: call.bytes)
-            return asksAll ? .all(bytes) : question.point.map { .past(bytes, $0) } ?? .query(bytes)
+            return asksAll ? .all(bytes) : .query(bytes)
         case .watch, .keep, .close:
             guard let key = session.key else { preconditionFailure("a session must be open before it goes on") }
             if case .watch = content { return .watch(session.group, key, after: session.changes.cursor) }

@@ -96,8 +96,6 @@ package enum ClientRequest: Hashable, Sendable, Codable {
     case close(GroupID, SessionKey)
     /// Asks for the outcome of an update.
     case outcome(GroupID, of: CallID)
-    /// Runs a query as of a point in the history of a durable group.
-    case past(MemberCallBytes, PastPoint)
     /// Asks for the schema of a group's actor, without a session.
     case schema(GroupID)
 
@@ -106,7 +104,7 @@ package enum ClientRequest: Hashable, Sendable, Codable {
         case .update(_, let id, let patience, _, let baggage, _):
             id.isPossible && patience >= 0 && baggage.count <= ClientLimit.baggageBytesMax
         case .query(let call): call.isValid
-        case .all(let call), .past(let call, _): call.isValid && call.mode == nil
+        case .all(let call): call.isValid && call.mode == nil && call.point == nil
         case .outcome(_, let call):
             if case .member(let message) = call.origin { UInt16(exactly: message.rank) != nil } else { true }
         case .schema, .open, .watch, .keep, .close: true
@@ -124,7 +122,7 @@ package enum ClientRequest: Hashable, Sendable, Codable {
         switch self {
         case .update(_, let id, _, _, _, _): id.session
         case .close(_, let session): session
-        case .schema, .open, .query, .all, .past, .watch, .keep, .outcome: nil
+        case .schema, .open, .query, .all, .watch, .keep, .outcome: nil
         }
     }
 
@@ -132,7 +130,7 @@ package enum ClientRequest: Hashable, Sendable, Codable {
     var argumentBytes: Int {
         switch self {
         case .update(_, _, _, _, _, let arguments): arguments.count
-        case .query(let call), .all(let call), .past(let call, _): call.payload.count
+        case .query(let call), .all(let call): call.payload.count
         case .schema, .open, .watch, .keep, .close, .outcome: 0
         }
     }
@@ -143,7 +141,7 @@ package enum ClientRequest: Hashable, Sendable, Codable {
             .keep(let group, _),
             .close(let group, _), .outcome(let group, _), .schema(let group):
             group
-        case .query(let call), .all(let call), .past(let call, _): call.group
+        case .query(let call), .all(let call): call.group
         }
     }
 }

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// The directory of a client's references. All references of one type to one group share a session, which the first call opens.
+/// The directory of a client's references and decoded handles. Those of one type and one name share a session, which the first call opens.
 final class ClientReferences: ReferenceDirectory {
     private struct Target: Hashable {
         let group: GroupID
@@ -14,6 +14,8 @@ final class ClientReferences: ReferenceDirectory {
 
     private let core: ClientCore
     private let entries = Mutex<[Target: Entry]>([:])
+    /// The connections of handles, by the actor's name and type.
+    private let connections = Mutex<[GroupID: [ObjectIdentifier: any ReferenceRoute]]>([:])
 
     init(_ core: ClientCore) {
         self.core = core
@@ -22,6 +24,47 @@ final class ClientReferences: ReferenceDirectory {
 
     /// A client whose handles do not keep this directory alive, because the directory keeps them.
     private var client: Client { Client(core, core.referenceScope.system(LockstepSystem.self)) }
+
+    var scope: ReferenceScope { core.referenceScope }
+
+    func group<Replica>(_ name: GroupID, of type: Replica.Type) throws(LockstepError) -> Group<Replica> {
+        let route = try connection(to: name, of: type) {
+            let channel = client.channel(to: name, of: type, Replica.cachedSchema, through: .first, renews: true)
+            channel.openAtFirstCall()
+            return channel
+        }
+        guard let channel = route as? ClientChannel else {
+            throw LockstepError(.schemaMismatch, "\"\(name)\" has shards. Call it through a `\(type).Sharded`.")
+        }
+        return Group(channel)
+    }
+
+    func shards(_ name: GroupID, of type: (some ReplicatedActor).Type) throws(LockstepError) -> any ReferenceRoute {
+        guard let opener = client as Any as? any ShardOpening else {
+            preconditionFailure("a program with the handles of shards must have their module")
+        }
+        return try connection(to: name, of: type) { opener.route(to: name, of: type) }
+    }
+
+    private func connection(to name: GroupID, of type: Any.Type, make: () -> any ReferenceRoute) throws(LockstepError)
+        -> any ReferenceRoute
+    {
+        try name.check()
+        let known = connections.withLock { connections in
+            // A group that was deleted may have been hosted again.
+            let isDeleted = connections[name]?.values.contains { ($0 as? ClientChannel)?.isDeleted == true }
+            if isDeleted == true { connections[name] = nil }
+            return connections[name]?[ObjectIdentifier(type)]
+        }
+        if let known { return known }
+        // Outside the lock, because the shards ask for the group of their map.
+        let made = make()
+        return connections.withLock { connections in
+            let first = connections[name]?[ObjectIdentifier(type)] ?? made
+            connections[name, default: [:]][ObjectIdentifier(type)] = first
+            return first
+        }
+    }
 
     nonisolated(nonsending) func route(to group: GroupID, as type: any Sendable.Type) async throws -> any ReferenceRoute
     {
@@ -107,6 +150,9 @@ final class ClientReferences: ReferenceDirectory {
 /// A client that can call sharded actors. `LockstepShards`, which is above this module, makes ``Client`` conform.
 package protocol ShardOpening: Sendable {
     func route(to name: GroupID, _ schema: ActorSchema, keepingSessions: Bool) async throws -> any ReferenceRoute
+
+    /// Returns the shards for the handles of a type. Their first call opens the sessions.
+    func route(to name: GroupID, of type: (some ReplicatedActor).Type) -> any ReferenceRoute
 }
 
 extension ClientChannel: ReferenceRoute {

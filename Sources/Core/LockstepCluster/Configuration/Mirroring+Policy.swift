@@ -1,4 +1,4 @@
-extension Mirroring {
+extension NodeConfiguration.Mirroring {
     /// The choice of what keeps a cluster and its promoted mirror from serving at the same time.
     public enum Policy: Sendable, Hashable, Codable, CustomStringConvertible {
         /// The node serves under a lease from the mirror, or from the `lockstep mirror witness` at this address. So the cluster goes on

@@ -2,7 +2,7 @@ extension NodeStatus {
     /// A node's view of the mirror that follows its cluster.
     public struct Mirror: Sendable, Hashable, Codable {
         /// The fence between the regions, as this node is configured.
-        public let policy: Mirroring.Policy
+        public let policy: NodeConfiguration.Mirroring.Policy
         /// True if the mirror has a connection with this node.
         public package(set) var isConnected = false
         /// The age of the state that a promotion would give: all updates that were answered before are in that state. It counts from the
@@ -17,7 +17,7 @@ extension NodeStatus {
         /// The reason why the node refuses the calls of durable groups; nil if it serves them.
         public package(set) var refusal: String?
 
-        package init(policy: Mirroring.Policy) { self.policy = policy }
+        package init(policy: NodeConfiguration.Mirroring.Policy) { self.policy = policy }
 
         /// True if the policy names a witness that does not answer. The cluster then stops if it loses its mirror too.
         public var lacksWitness: Bool { if case .witness = policy { !hearsWitness } else { false } }

@@ -1,20 +1,40 @@
-/// The identity of an update, by which any member or client can ask for its outcome: ``Group/outcome(of:)``.
+/// The identity of an update, by which any member or client can ask for its outcome: ``ActorHandle/outcome(of:)``.
 public struct CallID: Sendable, Hashable, Codable, CustomStringConvertible {
     package enum Origin: Hashable, Codable {
         case member(MessageID)
         /// The update with a number in a client's session.
         case client(SessionKey, sequence: UInt64)
+        /// A call by key that its shard has accepted as a transaction.
+        case ticket(Int64)
+    }
+
+    /// The shard to which a call by key was last sent.
+    package struct Route: Hashable, Codable {
+        package let shard: Int
+        /// The slot by which the call was routed; nil if the call went straight into the shard's ring.
+        package let slot: Int?
+
+        package init(shard: Int, slot: Int?) {
+            self.shard = shard
+            self.slot = slot
+        }
     }
 
     package let origin: Origin
+    /// Nil for the call of a group.
+    package let route: Route?
 
-    package init(_ origin: Origin) { self.origin = origin }
+    package init(_ origin: Origin, route: Route? = nil) {
+        self.origin = origin
+        self.route = route
+    }
 
     /// For a member's call the view, the rank and the number, such as `1/2/40`; for a client's the session and the number.
     public var description: String {
         switch origin {
         case .member(let message): "\(message.view)/\(message.rank)/\(message.number)"
         case .client(let session, let sequence): "\(session)/\(sequence)"
+        case .ticket(let number): "ticket \(number)"
         }
     }
 }
@@ -46,7 +66,7 @@ public enum CallOutcome: Sendable, Hashable, Codable {
     case pending
     /// The call was not executed and will not be, so it is safe to make the call again.
     case notExecuted
-    /// The group cannot tell: the call was sent too long ago, its client's session has ended, or the group stopped
-    /// before the call arrived.
+    /// The group cannot tell: the call was sent too long ago, its client's session has ended, the group stopped
+    /// before the call arrived, or a shard may have passed the call on.
     case unknown
 }

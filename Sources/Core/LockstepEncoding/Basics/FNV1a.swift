@@ -2,6 +2,7 @@
 /// between processes.
 ///
 /// FNV-1a suits short inputs, and is no protection against an adversary.
+@_spi(Services)
 public enum FNV1a {
     /// Returns the 32-bit hash of some bytes.
     @inlinable

@@ -36,6 +36,13 @@ public struct ActorID: Hashable, Sendable, Codable, ExpressibleByStringInterpola
         self.key = key
     }
 
+    /// Throws if the key could not be encoded. No value has an empty encoding, so empty bytes stand for that failure.
+    package func checkKey() throws(LockstepError) {
+        guard key?.bytes.isEmpty == true else { return }
+        throw LockstepError(
+            .encodingFailed, "A key of \"\(group)\" cannot be encoded. Check its `encode(to:)` and `keyBytes`.")
+    }
+
     /// Encodes the group and the key.
     public func encode(to encoder: any Encoder) throws {
         ReferenceScope.current?.noteReference()

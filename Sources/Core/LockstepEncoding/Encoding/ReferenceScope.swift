@@ -18,7 +18,7 @@ package final class ReferenceScope: Sendable {
         pthread_key_create(&key, nil)
         return key
     }()
-    private static let ownerless = ReferenceScope()
+    package static let ownerless = ReferenceScope()
 
     private let state = Mutex(State())
     private let hasEncodedReference = Atomic(false)

@@ -1,9 +1,7 @@
 /// The part of a schema that only the process with the actor has. Members do not compare it, so any two values are equal.
 package struct LocalSchema: Sendable, Hashable {
-    /// The types of the actor's references to actors.
+    /// The types of the actors that this actor's handles and references name.
     package var references: [Any.Type] = []
-    /// The actors that updates call by type and name.
-    package var calledActors: [Any.Type] = []
     /// The types that could be described only in part, each with the place at which its description ends.
     package var partialTypes: [String] = []
     package var effectDefaults = EffectDefaults()

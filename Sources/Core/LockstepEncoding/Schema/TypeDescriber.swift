@@ -8,7 +8,7 @@ package final class TypeDescriber {
     private(set) var samples: [String: [UInt8]] = [:]
     /// The names of the cases of each enum with raw values.
     package private(set) var caseNames: [String: [String]] = [:]
-    /// The types of the references to actors.
+    /// The types of the actors that handles and references name.
     package private(set) var references: [Any.Type] = []
     /// The types that could be described only in part, each with the place at which its description ends.
     package private(set) var partialTypes: [String] = []
@@ -70,10 +70,11 @@ package final class TypeDescriber {
         return name
     }
 
-    /// Returns true, and records the type, if it is a reference to an actor.
+    /// Returns true, and records the actor's type, if a type is a handle or a reference.
     private func noteReference(_ type: Any.Type) -> Bool {
-        guard (type as? any DistributedActor.Type)?.referenceSystem != nil else { return false }
-        if !references.contains(where: { $0 == type }) { references.append(type) }
+        let actor = (type as? any ActorNaming.Type)?.namedType ?? type
+        guard (actor as? any DistributedActor.Type)?.referenceSystem != nil else { return false }
+        if !references.contains(where: { $0 == actor }) { references.append(actor) }
         return true
     }
 

@@ -27,7 +27,7 @@ struct KeyedActorDiagnostics {
     }
 
     private mutating func read(_ function: FunctionDeclSyntax) {
-        if KeyedDiagnostics.handlers.contains(function.fullName) {
+        if function.fullName == "viewChanged(_:)" {
             report(function.name, "'\(function.fullName)' has no key, so no actor by key can run it; use a timer")
         }
         if let body = function.body { readIdentity(in: body, parameters: function.innerNames) }
@@ -50,10 +50,10 @@ struct KeyedActorDiagnostics {
         let hasLocalID = finder.declared.contains("id") || parameters.contains("id")
         for (token, use, isOfSelf) in finder.uses {
             if token.text == "id", isOfSelf || !hasLocalID {
-                report(token, "'id' names the shard of an actor by key; use 'key' or 'reference.id'")
+                report(token, "'id' names the shard of an actor by key; use 'key' or 'handle'")
             }
             let isBase = [.memberAccessExpr, .subscriptCallExpr, .closureCapture].contains(use.parent?.kind)
-            if use.isSelf, !isBase { report(token, "'self' runs all keys of its shard; use 'reference'") }
+            if use.isSelf, !isBase { report(token, "'self' runs all keys of its shard; use 'handle'") }
         }
     }
 

@@ -2,7 +2,14 @@
 extension ActorDescription {
     /// Returns the members that an actor by key has beside those of a sharded actor.
     func keyedActorMembers(keyType: String) -> [String] {
-        let handle = (callingProperties + keyedMethods).inBraces(
+        let initializer = """
+            /// Makes the handle of one key.
+            \(access)init(shards: LockstepShards.Shards<\(name)>, actorKey: Key) {
+                self.shards = shards
+                self.actorKey = actorKey
+            }
+            """
+        let handle = (callingProperties + ["", initializer] + keyedMethods).inBraces(
             after: "\(access)struct KeyHandle: LockstepShards.KeyedActorHandle")
         return [
             "/// The type of the keys.\n\(access)typealias Key = \(keyType)",

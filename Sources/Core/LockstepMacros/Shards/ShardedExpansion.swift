@@ -45,23 +45,11 @@ extension ActorDescription {
 
             \(keyedMapsMember)
             """
-        let outlet = """
-            private let outlet: LockstepShards.KeyedOutlet
-
-            /// Makes what encodes the calls for an outlet.
-            \(access)init(_ outlet: LockstepShards.KeyedOutlet) { self.outlet = outlet }
-            """
-        let deferred =
-            [outlet] + each { $0.keys != nil && $0.kind == .update ? $0.withoutActorKey.keyedDeferredMethod : nil }
         let all = part("all", typed: "All", is: "The methods without keys, which run in every shard.") {
             $0.keys == nil && $0.kind != .direct ? $0.allShardsMethod : nil
         }
         let calls = keyType == nil ? keyedMethods + ["", all] : ["", keySubscript]
-        let body =
-            [head] + calls + [
-                "", "/// The keyed updates, as an update of another group leaves them for later.",
-                deferred.inBraces(after: "\(access)struct Deferred: LockstepShards.DeferredKeyedCalls"),
-            ]
+        let body = [head] + calls
         return """
             /// The typed way to call the shards of ``\(name.withoutBackticks)`` by key.
             \(body.inBraces(after: "\(access)struct Sharded: LockstepShards.ShardedHandle"))
@@ -163,11 +151,5 @@ extension MethodDescription {
             for: "await self.shards.\(isQuery ? "queryAll" : "updateAll")", effects: "async throws",
             returning: "[\(result ?? "Void")]",
             summary: "/// Runs `\(fullName)` in every shard.", attributes: result == nil ? ["@discardableResult"] : [])
-    }
-
-    fileprivate var keyedDeferredMethod: String {
-        encoding(
-            for: "self.outlet.leave", after: ownKeys, effects: "", returning: "Lockstep.EffectID",
-            summary: "/// Leaves a call of `\(fullName)`.", attributes: ["@discardableResult"])
     }
 }

@@ -1,6 +1,6 @@
 import Distributed
 import Foundation
-import Lockstep
+@_spi(Services) import Lockstep
 import LockstepConsole
 import LockstepProcessCluster
 

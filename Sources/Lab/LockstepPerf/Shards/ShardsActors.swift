@@ -1,5 +1,5 @@
 import Distributed
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 /// The sharded actor of `lockstep-perf shards`.
 @Replicated
@@ -37,7 +37,7 @@ distributed actor Forwarder: ResultAware {
         self.actorSystem = actorSystem
     }
 
-    distributed func forward(_ number: Int) { call(CallCounter.self, target).add(number, 1, 2) }
+    distributed func forward(_ number: Int) { call(CallCounter.Handle(named: target)).add(number, 1, 2) }
 
     func effectSucceeded(_ result: EffectResult) { returned += 1 }
 

@@ -2,7 +2,7 @@ import ArgumentParser
 import DequeModule
 import Glibc
 import LockstepProcessCluster
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 /// A part of `lockstep-perf shards` that the parent asks of a member.
 enum ShardsStep: String {

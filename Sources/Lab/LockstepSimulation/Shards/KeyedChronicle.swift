@@ -1,5 +1,5 @@
 import Distributed
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 /// The actor of a simulation of shards. Each key has the list of the calls that have named it, in the order in which they have run.
 @Replicated
@@ -24,7 +24,7 @@ distributed actor KeyedChronicle: SplitChronicle {
         if byTimer {
             timer("\(number)", after: .milliseconds(5)).add(number, to: keys)
         } else {
-            call(KeyedChronicle.self, ShardWorkload.family, shards: 1).add(number, to: keys)
+            call(KeyedChronicle.Sharded(named: ShardWorkload.family)).add(number, to: keys)
         }
     }
 
@@ -75,7 +75,7 @@ enum SecondRelease {
             if byTimer {
                 timer("\(number)", after: .milliseconds(5)).add(number, to: keys)
             } else {
-                call(KeyedChronicle.self, ShardWorkload.family, shards: 1).add(number, to: keys)
+                call(KeyedChronicle.Sharded(named: ShardWorkload.family)).add(number, to: keys)
             }
         }
 

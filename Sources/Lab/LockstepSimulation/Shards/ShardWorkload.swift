@@ -1,6 +1,6 @@
 import LockstepCoreTesting
 import LockstepProtocol
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 /// Programs that call a ``KeyedChronicle`` by key and resize it, while its replicas are balanced. The book outlives the cluster.
 ///
@@ -196,7 +196,7 @@ private final class ShardProgram: Program, @unchecked Sendable {
             }
         }
         for (number, key, call) in begun {
-            if let positions = try await outcome(of: number, { try await call.value }) {
+            if let positions = try await outcome(of: number, askingAgain: handle, { try await call.value }) {
                 try book.note(number, at: positions)
                 // The other replicas may not have run the update yet.
                 for read in workload.readers { world.clock.schedule(after: 0) { read(key) } }
@@ -297,7 +297,11 @@ private final class ShardProgram: Program, @unchecked Sendable {
     }
 
     /// Returns the result of a step of an update; nil if it has failed, or if the node has died.
-    private func outcome<Value>(of number: UInt64, _ step: () async throws -> Value) async throws -> Value? {
+    ///
+    /// - Parameter handle: The shards that are asked for an unknown outcome; nil to leave it unknown.
+    private func outcome<Value>(
+        of number: UInt64, askingAgain handle: (any ChronicleHandle)? = nil, _ step: () async throws -> Value
+    ) async throws -> Value? {
         do {
             let value = try await step()
             return isAlive ? value : nil
@@ -308,7 +312,26 @@ private final class ShardProgram: Program, @unchecked Sendable {
                 throw Violation(.integrity, error.message)
             }
             if error.code != .outcomeUnknown { try book.noteRefused(number) }
+            if let handle, let call = error.callID { askForOutcome(of: call, numbered: number, handle) }
             return nil
+        }
+    }
+
+    /// Asks for an unknown outcome until the shards have an answer, and holds them to that answer.
+    private func askForOutcome(of call: CallID, numbered number: UInt64, _ handle: some ChronicleHandle) {
+        Task {
+            await reportingErrors {
+                var outcome = CallOutcome.pending
+                while isAlive, outcome == .pending {
+                    try await sleep(for: .milliseconds(20))
+                    outcome = try await handle.within(.seconds(1)).shards.outcome(of: call)
+                }
+                guard isAlive, !workload.isVerified else { return }
+                engine.process.note("learns that call \(number) is \(outcome)")
+                if outcome == .executed { book.noteAccepted(number) }
+                if outcome == .notExecuted { try book.noteRefused(number) }
+                book.count(outcome == .unknown ? "outcomes that stay unknown" : "outcomes that were learned")
+            }
         }
     }
 

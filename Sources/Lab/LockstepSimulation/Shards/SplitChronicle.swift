@@ -1,5 +1,5 @@
 import Distributed
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 /// Either release of the chronicle. It splits each `add` of an even call, so that split calls and loans meet at the same slots.
 ///

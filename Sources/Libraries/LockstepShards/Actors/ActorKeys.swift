@@ -1,29 +1,23 @@
 /// The keys of all actors that have a state, fetched some thousands at a time.
-///
-/// ```swift
-/// for try await id in carts.keys { total += try await carts[id].total }
-/// ```
-///
-/// An actor that exists throughout the iteration is listed exactly once, also during a resize.
-public struct ActorKeys<Replica: KeyedActor>: AsyncSequence, Sendable {
-    fileprivate let shards: Shards<Replica>
+private struct ActorKeys<Replica: KeyedActor>: AsyncSequence, Sendable {
+    let shards: Shards<Replica>
 
     /// Returns an iterator that starts at the first slot.
-    public func makeAsyncIterator() -> Iterator { Iterator(shards: shards) }
+    func makeAsyncIterator() -> Iterator { Iterator(shards: shards) }
 
     /// An iterator over the keys, in no particular order.
-    public struct Iterator: AsyncIteratorProtocol, Sendable {
+    struct Iterator: AsyncIteratorProtocol, Sendable {
         /// The number of keys at which a page aims. A shard runs nothing else while it lists them.
         private static var usualPageKeys: Int { 2048 }
 
-        fileprivate let shards: Shards<Replica>
-        fileprivate var unlisted = Slot.all
+        let shards: Shards<Replica>
+        var unlisted = Slot.all
         /// The number of slots in the next page.
-        fileprivate var pageSlots = 1
-        fileprivate var page: ArraySlice<Replica.Key> = []
+        var pageSlots = 1
+        var page: ArraySlice<Replica.Key> = []
 
         /// Returns the next key; nil after the last key.
-        public nonisolated(nonsending) mutating func next() async throws -> Replica.Key? {
+        nonisolated(nonsending) mutating func next() async throws -> Replica.Key? {
             while page.isEmpty, !unlisted.isEmpty {
                 let slots = unlisted.prefix(pageSlots)
                 let parts: [[Replica.Key]] = try await shards.askAll(ShardMethod.actorKeys.call(slots), about: slots)
@@ -37,8 +31,14 @@ public struct ActorKeys<Replica: KeyedActor>: AsyncSequence, Sendable {
 }
 
 extension ShardedHandle where Replica: KeyedActor {
-    /// The keys of all actors that have a state.
-    public var keys: ActorKeys<Replica> { ActorKeys(shards: shards) }
+    /// The keys of all actors that have a state, fetched some thousands at a time.
+    ///
+    /// ```swift
+    /// for try await id in carts.keys { total += try await carts[id].total }
+    /// ```
+    ///
+    /// An actor that exists throughout the iteration is listed exactly once, also during a resize.
+    public var keys: some AsyncSequence<Replica.Key, any Error> & Sendable { ActorKeys(shards: shards) }
 
     /// The number of actors that have a state. The shards count at different moments.
     public nonisolated(nonsending) var count: Int {

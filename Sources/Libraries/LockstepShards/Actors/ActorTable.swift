@@ -9,6 +9,9 @@ protocol RunningActors: AnyObject {
     /// Runs a handler of the shard's instance as an update of one actor.
     func runHandler(for settlement: Settlement, ofKey encodedKey: [UInt8], on instance: AnyObject) throws
 
+    /// Runs `sessionEnded` of the shard's instance as an update of one actor.
+    func runHandler(for end: SessionEnd, on instance: AnyObject) throws
+
     /// Returns the encoded array of all keys.
     func encodedKeys() throws -> [UInt8]
 
@@ -78,6 +81,7 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
     /// The instances for `withActor`.
     @usableFromInline var spares: [Actor] = []
     @usableFromInline private(set) weak var shard: Shard?
+    @usableFromInline let isClientAware = Actor.self is any ClientAware.Type
 
     /// Creates a table without actors.
     public init() {}
@@ -125,7 +129,11 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
         do {
             value = try shard.scope.run(keys, method)
             if let failure = actor.actorSystem.takeLeaveFailure() { throw failure }
-            if !isQuery { try store(activations[0], from: actor) }
+            if !isQuery, isClientAware {
+                try storeAwaitingClient(from: actor)
+            } else if !isQuery {
+                try store(activations[0], from: actor)
+            }
         } catch {
             rollBack()
             throw LockstepError.undone(actor.actorSystem.takeLeaveFailure() ?? error)
@@ -138,6 +146,23 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
         if !undoLog.isEmpty { undoLog = [] }
         if shard.hasStagedWork { shard.commitStagedWork(in: actor) }
         return value
+    }
+
+    /// Stores the called actor, and lets each stored actor of the running update hear of the end of the update's client.
+    @usableFromInline
+    func storeAwaitingClient(from actor: isolated Actor) throws {
+        let system = actor.actorSystem
+        guard let client = system.context.client else { return try store(activations[0], from: actor) }
+        let shard = Actor.Sharded.shardOf(actor)
+        // Nothing may throw once the actor is stored.
+        let timers = try (activations + undoLog.map(\.activation)).compactMap { activation in
+            let end = SessionEnd(actorKey: try WireWriter.bytes(of: activation.key), client: client)
+            return try shard.newTimer(for: end, of: activation.digest, in: system).map { (activation, $0) }
+        }
+        try store(activations[0], from: actor)
+        for (activation, new) in timers where states.entries[activation.key, digest: activation.digest] != nil {
+            shard.staged.timers[new.item] = new.timer
+        }
     }
 
     @usableFromInline
@@ -299,13 +324,27 @@ extension ActorTable: RunningActors {
     func encodedRows(for query: PageQuery) throws -> [UInt8] { try states.entries.encodedRows(for: query) }
 
     func runHandler(for settlement: Settlement, ofKey encodedKey: [UInt8], on instance: AnyObject) throws {
+        func handle(in actor: isolated Actor) { actor.handle(settlement.outcome, of: settlement.sender.id) }
+        try runHandler(ofKey: encodedKey, on: instance, handle)
+    }
+
+    func runHandler(for end: SessionEnd, on instance: AnyObject) throws {
+        func handle(in actor: isolated Actor) { (actor as? any ClientAware)?.runHandler(ofEnded: end.client) }
+        guard let system = (instance as? Actor)?.actorSystem else { return }
+        let key: Actor.Key = try WireReader.value(in: end.actorKey)
+        try system.runHandler(named: "sessionEnded(_:)", for: [key.digest]) {
+            try runHandler(ofKey: end.actorKey, on: instance, handle)
+        }
+    }
+
+    private func runHandler(ofKey encodedKey: [UInt8], on instance: AnyObject, _ handler: (isolated Actor) -> Void)
+        throws
+    {
         let key: Actor.Key = try WireReader.value(in: encodedKey)
         func run(in actor: isolated Actor) throws {
             // The handler of a deleted actor would create that actor again.
             if Actor.LockstepState.needsCreation, states.entries[key, digest: try key.digest] == nil { return }
-            try self.run(key, NamedKeys().adding(key), isQuery: false, in: actor) {
-                actor.handle(settlement.outcome, of: settlement.sender.id)
-            }
+            try self.run(key, NamedKeys().adding(key), isQuery: false, in: actor) { handler(actor) }
         }
         try (instance as? Actor)?.inIsolationOfItsMaker(run)
     }

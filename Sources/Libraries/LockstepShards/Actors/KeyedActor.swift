@@ -5,6 +5,9 @@ public protocol KeyedActor: ReplicatedActor where Sharded: ShardedHandle<Self> {
     /// The type of the keys.
     associatedtype Key: ShardKey
 
+    /// The handle of one actor, which `carts[id]` returns.
+    associatedtype KeyHandle: KeyedActorHandle where KeyHandle.Replica == Self
+
     /// The variables of one actor, as its shard stores them.
     @_documentation(visibility: internal)
     associatedtype LockstepState: ActorState
@@ -35,15 +38,8 @@ extension KeyedActor {
         return ChangeCursor(ofKey: shard.work.changes.cursor(of: key, at: actorSystem.context.now))
     }
 
-    /// A reference to this actor, which can be an argument, a result or part of a state.
-    public var reference: Self {
-        let id = ActorID(lockstepActors.shard?.place?.family ?? id.group, key: key)
-        // Lockstep's `resolve` never throws.
-        guard let reference = try? Self.resolve(id: id, using: actorSystem) else {
-            preconditionFailure("each ID must have a reference")
-        }
-        return reference
-    }
+    /// The handle of this actor, which can be an argument, a result or a variable of another actor.
+    public var handle: KeyHandle { KeyHandle(shards: Shards(named: id.group, in: nil), actorKey: key) }
 
     /// Gives this actor's variables their initial values, cancels its timers, and frees its memory.
     ///
@@ -77,26 +73,5 @@ extension KeyedActor {
         // The compiler would add a check of the executor to a closure.
         func attach(_ actor: isolated Self) throws { try actor.lockstepActors.attach(to: actor, spares: spares) }
         try inIsolationOfItsMaker(attach)
-    }
-}
-
-extension ReplicatedActor {
-    /// Leaves a call of the actor with a key. The call runs once. Only an update may leave a call.
-    ///
-    /// ```swift
-    /// call(Account.self, "accounts", key: payee).deposit(amount)
-    /// ```
-    ///
-    /// If the call throws, `effectFailed` is called here; a `ResultAware` actor also gets the result.
-    ///
-    /// - Parameters:
-    ///   - type: The actor.
-    ///   - name: The name under which the actor is hosted. It need not exist yet.
-    ///   - key: The key of the actor.
-    ///   - shards: The number of shards with which the actor was first hosted. Without it, the first shard passes all calls on.
-    public func call<Target: KeyedActor>(_ type: Target.Type, _ name: GroupID, key: Target.Key, shards: Int = 1)
-        -> Target.Sharded.Deferred
-    {
-        Target.Sharded.Deferred(KeyedOutlet(actorSystem, type, ActorID(name, key: key), shards: shards))
     }
 }

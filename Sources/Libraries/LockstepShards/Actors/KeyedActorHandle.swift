@@ -1,23 +1,51 @@
-/// The typed way to call one ``KeyedActor``, such as `carts[id]`. It has the methods of the actor, each of them `async throws`, and a
-/// `pipeline` that begins updates without waiting for their results.
-public protocol KeyedActorHandle: Sendable {
+/// The `ActorHandle` of one ``KeyedActor``, such as `carts[id]`: the type `KeyHandle` that ``Replicated(key:level:)`` adds to the actor.
+public protocol KeyedActorHandle: ActorHandle where Replica: KeyedActor {
     /// The type of the actor.
-    associatedtype Replica: KeyedActor
+    associatedtype Replica
 
     /// The shards that are called.
     var shards: Shards<Replica> { get }
 
     /// The key of the actor that is called.
     var actorKey: Replica.Key { get }
+
+    /// Makes the handle of one key.
+    @_documentation(visibility: internal)
+    init(shards: Shards<Replica>, actorKey: Replica.Key)
 }
 
 extension KeyedActorHandle {
-    /// A reference to the actor, which can be an argument, a result or part of another actor's state.
-    ///
-    /// - Throws: An error if the key cannot be encoded.
-    public var reference: Replica {
-        get throws { try Replica.resolve(id: ActorID(shards.id, key: actorKey), using: shards.actorSystem) }
+    /// Decodes a handle, which belongs to the node or the client that decodes it.
+    public init(from decoder: any Decoder) throws {
+        let id = try decoder.singleValueContainer().decode(ActorID.self)
+        guard let key = id.key else { throw decoder.refusal(of: id, as: Self.self) }
+        self.init(
+            shards: Shards(named: id.group, in: decoder.actorSystem), actorKey: try WireReader.value(in: key.bytes))
     }
+
+    /// The name under which the actors are hosted, and the key.
+    public var actorID: ActorID { ActorID(shards.id, key: actorKey) }
+
+    /// True if `within` has given this handle a time limit.
+    @_documentation(visibility: internal)
+    public var hasTimeLimit: Bool { shards.timeLimit != nil }
+
+    /// Returns a handle whose calls have a time limit, in place of the `callTimeout` of the node or the client.
+    public func within(_ timeout: Duration) -> Self { Self(shards: shards.within(timeout), actorKey: actorKey) }
+
+    /// Returns a handle whose queries are answered with the given consistency.
+    public func reading(_ consistency: Consistency) -> Self {
+        Self(shards: shards.reading(consistency), actorKey: actorKey)
+    }
+
+    /// Returns a handle whose queries see a durable actor as it was at a time, in whichever shard it was then.
+    ///
+    /// A query also throws `historyUnavailable` if the actor was on its way between two shards at that time, in a resize or in an update of
+    /// several actors, or if the query names keys that were in different shards.
+    public func at(time: Timestamp) -> Self { Self(shards: shards.at(time: time), actorKey: actorKey) }
+
+    /// Returns the outcome of an update that has thrown `outcomeUnknown`: see ``Shards/outcome(of:)``.
+    public func outcome(of call: CallID) async throws -> CallOutcome { try await shards.outcome(of: call) }
 
     /// Returns the result of a query, and exactly the changes that this result lacks.
     ///
@@ -58,7 +86,7 @@ extension KeyedActorHandle {
         timeout: Duration? = nil, for value: nonisolated(nonsending) (Self) async throws -> Value?
     ) async throws -> Value {
         let shards = shards
-        let wait = QueryWait(of: shards.id, key: try actorKey.digest, hasLeft: { shards.groups.hasLeft }) {
+        let wait = QueryWait(of: shards.id, key: try actorKey.digest, hasLeft: { shards.hasLeft }) {
             query, mode, timeout in
             let call = try ShardMethod.snapshot.call(KeySnapshotQuery(call: query.call, owner: nil))
             let result = try await shards.within(timeout).ask(call, about: NamedKeys(query.keys), mode: mode)

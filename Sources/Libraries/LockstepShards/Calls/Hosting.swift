@@ -186,12 +186,17 @@ extension Client {
     private func open<Replica>(
         _ name: GroupID, _ schema: ActorSchema, keepingSessions: Bool
     ) async throws -> Shards<Replica> {
-        let map = try await group(ShardMap.self, name)
-        let isListed = try await map.reading(.local).listsClients()
+        shards(behind: try await group(ShardMap.self, name), schema, keepingSessions: keepingSessions)
+    }
+
+    private func shards<Replica>(behind map: ShardMap.Handle, _ schema: ActorSchema, keepingSessions: Bool)
+        -> Shards<Replica>
+    {
+        let name = map.group.id
         let unlisted = SessionKey(opened: ClientRoster.unlisted, nonce: randomNumber())
         let groups = ShardGroups<Replica>(map: map) { shard in
             // Each new session asks again, because a restored map may not know this client, and would never report its end.
-            let identity = isListed ? try await map.enroll() : unlisted
+            let identity = try await map.reading(.local).listsClients() ? try await map.enroll() : unlisted
             return try await self.open(
                 name.shard(shard), schema, through: .key(name.shard(shard).name), renews: false, as: identity)
         }
@@ -209,6 +214,12 @@ extension Client: ShardOpening {
         -> any ReferenceRoute
     {
         ShardRoute<DynamicActor>(try await open(name, schema, keepingSessions: keepingSessions), schema)
+    }
+
+    package func route<Replica: ReplicatedActor>(to name: GroupID, of type: Replica.Type) -> any ReferenceRoute {
+        let map = ShardMap.Handle(Group(named: name, in: actorSystem))
+        let schema = Replica.cachedSchema
+        return ShardRoute<Replica>(shards(behind: map, schema, keepingSessions: type is any ClientAware.Type), schema)
     }
 }
 
@@ -231,11 +242,10 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
                 .invalidConfiguration,
                 "`usesCanary` is true; shards have no canary, because a skipped update could lose keys. Leave it out.")
         }
-        let hasKeylessHandler = Replica.self is any ClientAware.Type || Replica.self is any ViewAware.Type
-        if hasKeylessHandler, Replica.self is any KeyedActor.Type {
+        if Replica.self is any ViewAware.Type, Replica.self is any KeyedActor.Type {
             throw LockstepError(
                 .unsupported,
-                "\(Replica.self) has an actor for each key, so it cannot be `ClientAware` or `ViewAware`. Let a timer release what a client or a member holds."
+                "\(Replica.self) has an actor for each key, so it cannot be `ViewAware`. Let a timer release what a member holds."
             )
         }
         let storage = options.keyedStorage

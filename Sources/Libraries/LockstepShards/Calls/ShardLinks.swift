@@ -35,14 +35,12 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
         case open(Group<Replica>, isUsed: Bool)
     }
 
-    let actorSystem: LockstepSystem
     let referenceScope: ReferenceScope
     private let openShard: Open
     private let map: ShardMap.Handle
     private let entries = Mutex<[Int: Entry]>([:])
 
     init(map: ShardMap.Handle, _ open: @escaping Open) {
-        actorSystem = map.group.actorSystem
         referenceScope = map.group.referenceScope
         self.map = map
         openShard = open

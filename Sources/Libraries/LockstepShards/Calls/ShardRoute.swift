@@ -7,27 +7,9 @@ extension ActorID {
     ///
     /// If the key cannot be encoded, the calls of the reference throw `encodingFailed`.
     public init(_ name: GroupID, key: some ShardKey) {
-        // No value has an empty encoding, so a call recognizes the failure.
+        // No value has an empty encoding, so `checkKey` recognizes the failure.
         let encoded = try? Key(bytes: WireWriter.bytes(of: key), position: key.digest)
         self.init(group: name, key: encoded ?? Key(bytes: [], position: 0))
-    }
-}
-
-extension Shards {
-    /// The actor system of this node or client, with which references are resolved.
-    public var actorSystem: LockstepSystem { groups.actorSystem }
-
-    /// The scope in which results are decoded.
-    package var referenceScope: ReferenceScope { groups.referenceScope }
-
-    /// Finds the shards that a node hosts. Code that the shards keep uses this, because a handle would keep the shards alive.
-    package init(_ name: GroupID, hostedBy system: LockstepSystem) async throws {
-        guard let route = try await system.route(to: name, as: Replica.self) as? ShardRoute<Replica> else {
-            throw LockstepError(
-                .groupNotHosted,
-                "This node does not host the shards of \"\(name)\". Wait until `node.host` has returned.")
-        }
-        self = route.shards
     }
 }
 
@@ -35,7 +17,7 @@ extension Shards {
 final class ShardRoute<Replica: ReplicatedActor>: ReferenceRoute {
     let schema: ActorSchema
     let referenceMethods = ReferenceMethods()
-    fileprivate let shards: Shards<Replica>
+    let shards: Shards<Replica>
 
     init(_ shards: Shards<Replica>, _ schema: ActorSchema) {
         self.shards = shards

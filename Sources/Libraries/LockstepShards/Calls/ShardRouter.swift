@@ -225,7 +225,9 @@ final class ShardRouter: Sendable {
     /// Answers a direct call that has failed, or keeps it for a batch if the shard has refused it.
     func note(_ failure: any Error, of reply: PendingReply, at shard: Int) {
         guard case .refused(let generation, let call, let keys)? = failure as? Redirection else {
-            return reply.answer(with: outcome(after: failure, at: shard))
+            // The call has not been refused, so the reply still has the identity of its only message.
+            let named = failure.naming(reply.id.map { CallID(.member($0)) })
+            return reply.answer(with: outcome(after: named, at: shard))
         }
         let routed = Routed(
             call, NamedKeys(keys), deadline: reply.deadline, isAwaited: reply.isAwaited, bug: injectedBug, reply: reply)
@@ -272,7 +274,8 @@ final class ShardRouter: Sendable {
     }
 
     private func outcome(after failure: any Error, at shard: Int) -> ReplyOutcome {
-        ReplyOutcome(error: Self.error(forCallsAfter: failure, at: shard)).portable(in: links.referenceScope)
+        ReplyOutcome(error: Self.error(after: failure, on: CallID.Route(shard: shard, slot: nil))).portable(
+            in: links.referenceScope)
     }
 
     // MARK: - Routed calls
@@ -520,22 +523,25 @@ final class ShardRouter: Sendable {
             }
             return outcomes
         } catch {
-            return Array(
-                repeating: ReplyOutcome(error: Self.error(forCallsAfter: error, at: shard)), count: calls.count)
+            return calls.map {
+                ReplyOutcome(error: Self.error(after: error, on: CallID.Route(shard: shard, slot: $0.slot)))
+            }
         }
     }
 
-    /// Returns the error for the calls of a message that has failed.
-    private static func error(forCallsAfter failure: any Error, at shard: Int) -> any Error {
+    /// Returns the error for a call whose message has failed.
+    private static func error(after failure: any Error, on route: CallID.Route) -> any Error {
         guard let failure = failure as? LockstepError, failure.code != .methodThrew else { return failure }
-        // The identity of the message says nothing about a call, which the shard may have redirected.
         var error = LockstepError(failure.code, failure.message, cause: failure.cause)
         error.followsAnEffect = failure.followsAnEffect
-        guard error.code == .notReplica else { return error }
+        guard error.code == .notReplica else {
+            // The identity of the message alone says nothing about a call, which the shard may have redirected.
+            return error.naming(failure.callID.map { CallID($0.origin, route: route) })
+        }
         // A client has tried the other members too, so the refusal of the last one would mislead.
         return LockstepError(
             .notExecuted,
-            "No replica of shard \(shard) took the call before its deadline. `lockstep status` shows why.",
+            "No replica of shard \(route.shard) took the call before its deadline. `lockstep status` shows why.",
             cause: error)
     }
 
@@ -675,18 +681,21 @@ final class ShardRouter: Sendable {
     private func expire() {
         let present = now()
         let late = change { state in
-            var late = [(PendingReply, LockstepError)]()
+            var late = [(PendingReply, any Error)]()
             var next = Int64.max
-            func visit(_ routed: Routed, isSent: Bool, grace: Int64 = 0) {
+            func visit(_ routed: Routed, isSent: Bool, grace: Int64 = 0, as id: CallID? = nil) {
                 guard !routed.reply.isAnswered, !routed.isDropped else { return }
                 let deadline = routed.deadline.deadline(after: grace)
                 guard deadline <= present else { return next = min(next, deadline) }
                 routed.isDropped = !isSent
-                late.append((routed.reply, isSent ? Self.unanswered : Self.unsent))
+                late.append((routed.reply, isSent ? Self.unanswered.naming(id) : Self.unsent))
             }
-            for lane in state.lanes {
+            for (shard, lane) in state.lanes.enumerated() {
                 for routed in lane.sent { visit(routed, isSent: true, grace: Self.sentCallGrace) }
-                for (_, routed) in lane.postponed.sorted(by: { $0.key < $1.key }) { visit(routed, isSent: true) }
+                for (ticket, routed) in lane.postponed.sorted(by: { $0.key < $1.key }) {
+                    let route = CallID.Route(shard: shard, slot: routed.slot)
+                    visit(routed, isSent: true, as: CallID(.ticket(ticket), route: route))
+                }
                 for routed in lane.waiting + lane.refused { visit(routed, isSent: false) }
             }
             for routed in state.held { visit(routed, isSent: false) }

@@ -2,17 +2,84 @@
 public struct Shards<Replica: ReplicatedActor>: Sendable {
     /// The name under which the actor is hosted.
     public let id: GroupID
-    let groups: ShardGroups<Replica>
-    private let router: ShardRouter
+    private let binding: Binding
     var consistency = Consistency.leased
-    /// The time limit of a call, in nanoseconds.
-    var timeout: Int64
+    /// The time limit of a call, in nanoseconds; nil for the `callTimeout` of the node or the client.
+    private(set) var timeLimit: Int64?
+    /// The time as of which queries are answered; nil for the present.
+    private var pastTime: Timestamp?
+
+    /// The parts that all handles of one `host` or of one client share.
+    private final class Connection: Sendable {
+        let groups: ShardGroups<Replica>
+        let router: ShardRouter
+        let usualTimeout: Int64
+
+        init(_ groups: ShardGroups<Replica>, timeout: Duration, injectedBug: ShardBug?) {
+            self.groups = groups
+            router = ShardRouter(groups, injectedBug: injectedBug)
+            usualTimeout = timeout.nanoseconds
+        }
+    }
+
+    private enum Binding {
+        case connected(Connection)
+        /// The handle was decoded, or made from a name.
+        case named(LateBinding<Connection>)
+    }
 
     init(_ id: GroupID, _ groups: ShardGroups<Replica>, timeout: Duration, injectedBug: ShardBug? = nil) {
         self.id = id
-        self.groups = groups
-        self.timeout = timeout.nanoseconds
-        router = ShardRouter(groups, injectedBug: injectedBug)
+        binding = .connected(Connection(groups, timeout: timeout, injectedBug: injectedBug))
+    }
+
+    /// Names shards that the node or the client of an actor system finds at the first call.
+    package init(named name: GroupID, in system: LockstepSystem?) {
+        id = name
+        binding = .named(
+            LateBinding(name, in: system) { directory throws(LockstepError) in
+                guard let route = try directory.shards(name, of: Replica.self) as? ShardRoute<Replica> else {
+                    throw LockstepError(
+                        .schemaMismatch,
+                        "\"\(name)\" does not have the shards of \(Replica.self). Check the handle's name and type.")
+                }
+                return try route.shards.connection
+            })
+    }
+
+    private var connection: Connection {
+        get throws(LockstepError) {
+            switch binding {
+            case .connected(let connection): connection
+            case .named(let binding): try binding.connection
+            }
+        }
+    }
+
+    var groups: ShardGroups<Replica> { get throws(LockstepError) { try connection.groups } }
+
+    private var router: ShardRouter { get throws(LockstepError) { try connection.router } }
+
+    /// The time limit of a call, in nanoseconds.
+    var timeout: Int64 {
+        get throws(LockstepError) {
+            if let timeLimit { return timeLimit }
+            return try connection.usualTimeout
+        }
+    }
+
+    /// The scope in which results are decoded.
+    package var referenceScope: ReferenceScope {
+        switch binding {
+        case .connected(let connection): connection.groups.referenceScope
+        case .named(let binding): binding.referenceScope
+        }
+    }
+
+    /// True once this member has left its cluster for good, and while the handle cannot call.
+    var hasLeft: Bool {
+        // The next call throws the error.
+        (try? groups.hasLeft) ?? true
     }
 
     /// The number of shards. During a resize it is the new number.
@@ -68,8 +135,41 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     /// Returns the shards with another time limit for their calls.
     public func within(_ timeout: Duration) -> Shards {
         var shards = self
-        shards.timeout = min(max(timeout, .zero).nanoseconds, .max - 1)
+        shards.timeLimit = min(max(timeout, .zero).nanoseconds, .max - 1)
         return shards
+    }
+
+    /// Returns the shards with keyed queries that are answered as of a time.
+    func at(time: Timestamp) -> Shards {
+        var shards = self
+        shards.pastTime = time
+        return shards
+    }
+
+    /// Throws if this handle shows the past.
+    func checkPresent() throws(LockstepError) {
+        if let pastTime { throw PastPoint.time(pastTime).refusal(in: id) }
+    }
+
+    /// Returns the outcome of an update by key that has thrown `outcomeUnknown`, whichever member or client has made it.
+    ///
+    /// The outcome is `unknown` if the shard may have passed the call on, as in a resize or for an update of keys in several shards. A
+    /// client must ask within five seconds, because it then closes an idle session with the shard.
+    ///
+    /// - Throws: `invalid` for the call of a group, or a `LockstepError` if the shard cannot be asked. It is safe to ask again.
+    public func outcome(of call: CallID) async throws -> CallOutcome {
+        try checkPresent()
+        guard let route = call.route, (0..<(try await groupCount)).contains(route.shard) else {
+            throw LockstepError(
+                .invalid, "The call \(call) was no call of \"\(id)\". Ask the handle that has made the call.")
+        }
+        let deadline = now().deadline(after: try timeout)
+        return try await groups.withGroup(route.shard, by: deadline) { group in
+            let group = group.ending(by: deadline)
+            if case .ticket = call.origin { return try await group.ask(.outcomeOfCall, call) }
+            let ofMessage = try await group.outcome(of: CallID(call.origin))
+            return ofMessage == .executed ? try await group.ask(.outcomeOfCall, call) : ofMessage
+        }
     }
 
     // MARK: - Administration
@@ -119,6 +219,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         if let interceptor = CallInterception.current {
             return try await intercept(keys, EncodedCall(method, arguments), by: interceptor)
         }
+        try checkPresent()
         return try await router.begin(keys, method, by: coarseDeadline(after: timeout), isAwaited: true, arguments)
             .value()
     }
@@ -130,6 +231,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         if let interceptor = CallInterception.current {
             return try await interceptWithoutResult(keys, EncodedCall(method, arguments), by: interceptor)
         }
+        try checkPresent()
         try await router.begin(keys, method, by: coarseDeadline(after: timeout), isAwaited: true, arguments).value(
             as: Void.self)
     }
@@ -147,6 +249,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         _ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> PendingReply {
         try CallInterception.checkAbsence()
+        try checkPresent()
         // A task that only begins calls never suspends, and would keep its thread from other tasks.
         if CallerTurn.isOver(lookingOneIn: 32) { await Task.yield() }
         return try await router.begin(keys, method, by: coarseDeadline(after: timeout), arguments)
@@ -189,7 +292,9 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     ) async throws -> Result {
         try keys.check()
         let slot = keys.firstSlot
-        let deadline = now().deadline(after: timeout)
+        let deadline = now().deadline(after: try timeout)
+        if let pastTime { return try await query(slot: slot, at: pastTime, by: deadline, ask: ask) }
+        let router = try router
         var shard = try await router.owner(of: slot, by: deadline)
         // After a few redirections the slot is probably moving.
         let attempts = 4
@@ -200,7 +305,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
                     guard mode == nil, let reply = try await group.reply(toQuery: method, arguments) else {
                         return try await ask(group)
                     }
-                    return try await reply.portableValue(in: groups.referenceScope)
+                    return try await reply.portableValue(in: referenceScope)
                 }
             } catch let redirection as Redirection {
                 guard case .moved(let owner) = redirection, (0..<ShardMap.shardsMax).contains(owner) else { break }
@@ -218,7 +323,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
             }
         }
         if ShardMethod(number: method) == nil, let outcome = try await optimistic.run() {
-            return try ReplyOutcome(outcome, in: groups.referenceScope).value()
+            return try ReplyOutcome(outcome, in: referenceScope).value()
         }
         let read = try ShardMethod.read.call(OrderedQuery(call: call, keys: optimistic.keys))
         do {
@@ -228,6 +333,32 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
             throw LockstepError(
                 .notExecuted, "The query was not answered, and changes nothing: ask again. Cause: \(error.message)")
         }
+    }
+
+    /// Asks the shard that had a slot at a time. The pointers that the shards had then lead to that shard.
+    private nonisolated(nonsending) func query<Result: Sendable>(
+        slot: Int, at time: Timestamp, by deadline: Int64,
+        ask: nonisolated(nonsending) (Group<Replica>) async throws -> Result
+    ) async throws -> Result {
+        var shard = try await router.owner(of: slot, by: deadline)
+        var asked: Set<Int> = []
+        while asked.insert(shard).inserted {
+            do {
+                return try await groups.withGroup(shard, by: deadline) {
+                    try await ask($0.ending(by: deadline).at(.time(time)))
+                }
+            } catch let redirection as Redirection {
+                // A shard that a later resize has added had no pointers yet. The first shard always had them.
+                shard =
+                    if case .moved(let owner) = redirection, (0..<ShardMap.shardsMax).contains(owner) { owner } else {
+                        0
+                    }
+            }
+        }
+        throw LockstepError(
+            .historyUnavailable,
+            "At the time \(time), no shard of \"\(id)\" had all keys of the query: they were in several shards, on their way between shards, or not hosted yet. Ask for one key, or for a slightly later time."
+        )
     }
 
     private func limited(_ group: Group<Replica>, by deadline: Int64) -> Group<Replica> {
@@ -243,9 +374,9 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         try CallInterception.checkAbsence()
         var list = CallList()
         list.append(try EncodedCall(method, arguments))
-        let deadline = now().deadline(after: timeout)
-        return try await Self.concurrently(Array(0..<groupCount)) { [groups, list] in
-            try await groups.run(list, at: $0, by: deadline)[0].portable(in: groups.referenceScope).value()
+        let deadline = now().deadline(after: try timeout)
+        return try await Self.concurrently(Array(0..<groupCount)) { [list] in
+            try await groups.run(list, at: $0, by: deadline)[0].portable(in: referenceScope).value()
         }
     }
 
@@ -264,7 +395,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     {
         try CallInterception.checkAbsence()
         let start = now()
-        let deadline = now().deadline(after: timeout)
+        let deadline = now().deadline(after: try timeout)
         let summary = try await groups.withControl(within: timeout) { try await $0.summary() }
         var wanted = summary.layout.slotsByShard.mapValues { $0.intersection(RangeSet(slots)) }.filter {
             !$0.value.isEmpty
@@ -280,7 +411,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
             wanted = [:]
             for ((shard, slots), answer) in zip(questions, answers) {
                 if let outcome = answer.outcome {
-                    results.append(try ReplyOutcome(outcome, in: groups.referenceScope).value())
+                    results.append(try ReplyOutcome(outcome, in: referenceScope).value())
                 }
                 let missing = slots.subtracting(RangeSet(answer.covered))
                 for (owner, owned) in answer.pointers?.slotsByShard ?? [shard: missing] {
@@ -314,9 +445,10 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     }
 
     private func intercepted(_ keys: NamedKeys, _ call: EncodedCall) throws -> InterceptedCall {
+        try checkPresent()
         try keys.check()
         var intercepted = InterceptedCall(
-            of: id, Replica.cachedSchema, type: Replica.self, call, in: groups.referenceScope)
+            of: id, Replica.cachedSchema, type: Replica.self, call, in: referenceScope)
         intercepted.keys = keys.inOrder
         intercepted.receiver = {
             id.shard(try await router.owner(of: keys.firstSlot, by: now().deadline(after: timeout)))
@@ -339,12 +471,12 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     }
 }
 
-/// The typed way to call a sharded actor: the type `Sharded` that `@Replicated` adds to an actor by key.
-public protocol ShardedHandle<Replica>: Sendable {
+/// All actors by key of one name, such as `carts`: the type `Sharded` that ``Replicated(key:level:)`` adds to the actor.
+///
+/// Its subscript returns the handle of one key. Like that handle, it can be an argument, a result or a constant of an actor.
+public protocol ShardedHandle<Replica>: ActorNaming {
     /// The actor whose shards this calls.
     associatedtype Replica: ReplicatedActor
-    /// The interface through which an update of another group leaves keyed updates for later.
-    associatedtype Deferred: DeferredKeyedCalls
 
     /// The shards that are called.
     var shards: Shards<Replica> { get }
@@ -370,6 +502,31 @@ public protocol ShardedHandle<Replica>: Sendable {
 }
 
 extension ShardedHandle {
+    /// Names actors by key, which need not be hosted yet, for the calls that updates leave.
+    ///
+    /// ```swift
+    /// private let accounts = Account.Sharded(named: "accounts")
+    ///
+    /// distributed func refund(_ amount: Int, to payer: String) { call(accounts[payer]).deposit(amount) }
+    /// ```
+    ///
+    /// Such a handle belongs to no node or client, so a task that awaits its methods gets `notMember`.
+    public init(named name: GroupID) { self.init(Shards(named: name, in: nil)) }
+
+    /// Decodes a handle, which belongs to the node or the client that decodes it.
+    public init(from decoder: any Decoder) throws {
+        let id = try decoder.singleValueContainer().decode(ActorID.self)
+        guard id.key == nil else { throw decoder.refusal(of: id, as: Self.self) }
+        self.init(Shards(named: id.group, in: decoder.actorSystem))
+    }
+
+    /// The type of the actors.
+    @_documentation(visibility: internal)
+    public static var namedType: Any.Type { Replica.self }
+
+    /// The name under which the actors are hosted.
+    public var actorID: ActorID { ActorID(shards.id) }
+
     /// Returns a handle whose queries are answered with the given consistency.
     public func reading(_ consistency: Consistency) -> Self { Self(shards.reading(consistency)) }
 

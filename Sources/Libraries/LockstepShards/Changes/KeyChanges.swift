@@ -42,7 +42,7 @@ public struct KeyChanges<Replica: ReplicatedActor>: AsyncSequence, Sendable {
                     let cursor = ChangeCursor(ofKey: change.item.number)
                     // A change of another release that this program cannot decode counts as missed.
                     let value = Result<Replica.Change, any Error> {
-                        try source.shards.groups.referenceScope.value(in: change.bytes.value)
+                        try source.shards.referenceScope.value(in: change.bytes.value)
                     }
                     guard case .success(let value) = value else { return .lagged(cursor: cursor) }
                     return .change(value, cursor: cursor)
@@ -68,7 +68,7 @@ public struct KeyChanges<Replica: ReplicatedActor>: AsyncSequence, Sendable {
                     let answer = try await source.shards.answer(question)
                     if answer.changes.isEmpty { try await sleep(for: Self.retryPause) }
                     return answer
-                } catch let error as LockstepError where error.isTransient && !source.shards.groups.hasLeft {
+                } catch let error as LockstepError where error.isTransient && !source.shards.hasLeft {
                     try await sleep(for: Self.retryPause)
                 }
             }
@@ -83,10 +83,11 @@ extension Shards {
     ///   - key: The key that is watched.
     ///   - cursor: The cursor of an earlier change of the same key, from any member or client.
     /// - Throws: `invalid` for the cursor of a group, such as `.end(of: version)`. A key's changes are not numbered by versions.
-    @_documentation(visibility: internal)
+    @_spi(Services)
     public nonisolated(nonsending) func changes(of key: some ShardKey, after cursor: ChangeCursor? = nil) async throws
         -> KeyChanges<Replica>
     {
+        try checkPresent()
         let owner = try key.digest
         if let cursor, cursor != ChangeCursor(ofKey: cursor.version) {
             throw LockstepError(

@@ -31,8 +31,8 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
     /// The most entries of the undo log that are searched one by one.
     @inlinable static var searchedEntriesMax: Int { 16 }
 
-    /// Creates an empty map.
-    @inlinable public init() {}
+    /// Creates an empty map. Only services can, because programs write an actor by key instead.
+    @_spi(Services) public init() {}
 
     /// Returns the digest of a key; nil if the running code may not use the key.
     @inlinable

@@ -1,6 +1,6 @@
 /// The keys that a shard can use at this moment: the keys that the running method has named, and all keys in the slots that the shard
 /// owns and has not lent.
-@_documentation(visibility: internal)
+@_spi(Services)
 public struct LocalKeys {
     fileprivate let shard: Shard
     fileprivate let passedKeys: PendingKeys?
@@ -30,7 +30,7 @@ public struct LocalKeys {
 }
 
 /// The state that a call may read or change.
-@_documentation(visibility: internal)
+@_spi(Services)
 public enum KeyFootprint {
     /// The keys that the method names in ``Keyed(by:)``; the whole shard for a method without keys.
     case namedKeys
@@ -44,17 +44,19 @@ public enum KeyFootprint {
 ///
 /// Lockstep cannot know the keys of such methods. So the actor's queries wait for the pending updates of all keys, unless the actor
 /// implements ``footprint(of:)``.
-@_documentation(visibility: internal)
+@_spi(Services)
 public protocol LocalKeysUser: ReplicatedActor {
     /// Returns the state that a call may use, from its arguments. A footprint that is too small lets queries return old values.
     static func footprint(of call: inout Delivery) throws -> KeyFootprint
 }
 
+@_spi(Services)
 extension LocalKeysUser {
     /// Returns ``KeyFootprint/wholeShard``.
     public static func footprint(of call: inout Delivery) -> KeyFootprint { .wholeShard }
 }
 
+@_spi(Services)
 extension LocalKeysUser where Sharded: ShardedHandle<Self> {
     /// Lets the running method use keys that it has not named, as far as its shard has them.
     ///

@@ -1,3 +1,5 @@
+@_spi(Services) import Lockstep
+
 /// A value that names an actor by key, and decides which shard has that actor.
 ///
 /// Strings, integers, `UUID`, `Date` and `Decimal` are keys. For a type of your own, declare the conformance: `struct OrderID: ShardKey { … }`.

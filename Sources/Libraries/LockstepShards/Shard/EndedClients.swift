@@ -17,6 +17,8 @@ struct EndedClients: Codable, Sendable {
         if client.opened < .max { numbers.insert(contentsOf: client.opened..<client.opened + 1) }
     }
 
+    func contains(_ number: UInt64) -> Bool { numbers.contains(number) }
+
     /// Throws `sessionExpired` for a client that has ended, because the actor would never release what that client takes now.
     func check(_ client: SessionKey?, in shard: GroupID) throws {
         guard let client, numbers.contains(client.opened) else { return }

@@ -182,7 +182,7 @@ public final class Shard {
             if isQuery { actor.actorSystem.wasContextRead = false }
             let isFree = try mayRun(keys, isQuery: isQuery)
             if !isQuery, mode == .delivery, let generation = actor.actorSystem.generation {
-                try admit(generation, isFree: isFree, call.call, keys)
+                try admit(generation, isFree: isFree, call.call, keys, in: actor.actorSystem)
             }
             if isFree { return true }
             let update = update(of: actor)
@@ -195,12 +195,16 @@ public final class Shard {
     }
 
     /// Throws unless a direct call may run now. The caller may have sent later calls, so a refusal must refuse those too.
-    private func admit(_ generation: UInt16, isFree: Bool, _ call: @autoclosure () -> EncodedCall, _ keys: NamedKeys)
+    private func admit(
+        _ generation: UInt16, isFree: Bool, _ call: @autoclosure () -> EncodedCall, _ keys: NamedKeys,
+        in system: LockstepSystem
+    )
         throws(Redirection)
     {
         let isCurrent = generation == state.generation || tuning.injectedBug == .noGeneration
         if isCurrent, isFree { return }
         state.end(generation)
+        work.redirections.note(slot: nil, in: system.context)
         throw .refused(generation: state.generation, call(), keys: keys.inOrder)
     }
 

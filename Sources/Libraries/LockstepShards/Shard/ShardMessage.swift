@@ -259,6 +259,8 @@ enum ShardMethod: String, CaseIterable {
     case forget = "lockstep.forget(_:)"
     /// Returns the outcomes of those of some tickets that have one.
     case outcomes = "lockstep.outcomes(_:)"
+    /// Returns the outcome of the update that a `CallID` names, whose message has run.
+    case outcomeOfCall = "lockstep.outcomeOfCall(_:)"
     /// Answers a ``SlotQuery``.
     case ask = "lockstep.ask(_:)"
     /// Answers a ``MoveCheck/Request``.
@@ -269,6 +271,8 @@ enum ShardMethod: String, CaseIterable {
     case fire = "lockstep.fire(_:)"
     /// Brings a ``Settlement`` to its keys, as a transaction.
     case settle = "lockstep.settle(_:)"
+    /// Brings a ``SessionEnd`` to its key. It is only the call of a timer.
+    case endSession = "lockstep.endSession(_:)"
     /// Answers a ``ChangeQuery``.
     case changes = "lockstep.changes(_:)"
     /// Answers a ``KeySnapshotQuery``.
@@ -293,7 +297,8 @@ enum ShardMethod: String, CaseIterable {
     var number: UInt32 { Self.numbers.first { $0.method == self }?.number ?? 0 }
 
     var isQuery: Bool {
-        [.outcomes, .ask, .readStep, .checkMove, .changes, .snapshot, .actorKeys, .actorCount, .page].contains(self)
+        [.outcomes, .outcomeOfCall, .ask, .readStep, .checkMove, .changes, .snapshot, .actorKeys, .actorCount, .page]
+            .contains(self)
     }
 
     /// True if the method may be the call of a ``SlotQuery`` or an ``OrderedQuery``.

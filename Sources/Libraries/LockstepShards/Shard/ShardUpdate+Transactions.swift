@@ -18,6 +18,7 @@ extension ShardUpdate {
             ticket = shard.ticketForGroups(in: system)
         case .task:
             let slot = Slot.of(digest: keys.first ?? 0)
+            if !isQuery { shard.work.redirections.note(slot: slot, in: system.context) }
             if shard.state.epoch > 0, !shard.owns(slot) { return .moved(to: shard.state.pointers[slot]) }
             let queued = shard.state.holds[slot]?.queue.count ?? 0
             guard queued + shard.state.earlyCalls.count < Self.queueMax else {
@@ -211,6 +212,9 @@ extension ShardUpdate {
             case .fire: return commit(try ShardMethod.argument(of: call) as Firing)
             case .settle:
                 try commit(ShardMethod.argument(of: call) as Settlement)
+                return .result([])
+            case .endSession:
+                try commit(ShardMethod.argument(of: call) as SessionEnd)
                 return .result([])
             default: return system.skipError.map { EncodedOutcome(.failure($0)) } ?? runCall(call)
             }

@@ -73,10 +73,11 @@ struct ShardUpdate {
         case .forget:
             for ticket in try WireReader.value(in: argument) as [Int64] { shard.outcomes.removeValue(forKey: ticket) }
         case .outcomes: return try WireWriter.bytes(of: knownOutcomes(of: WireReader.value(in: argument)))
+        case .outcomeOfCall: return try WireWriter.bytes(of: outcome(of: WireReader.value(in: argument)))
         case .checkMove: return try WireWriter.bytes(of: checkMove(WireReader.value(in: argument)))
         case .ask: return try WireWriter.bytes(of: answer(WireReader.value(in: argument) as SlotQuery))
         case .readStep: return try WireWriter.bytes(of: answer(WireReader.value(in: argument) as ReadStep))
-        case .decide: throw method.refusal
+        case .decide, .endSession: throw method.refusal
         case .wake: try wake()
         case .fire: try begin(WireReader.value(in: argument) as Firing)
         case .settle: try begin(WireReader.value(in: argument) as Settlement)
@@ -131,9 +132,12 @@ struct ShardUpdate {
             // Stopped shards may never answer, so an open survey gets its report now.
             shard.state.pongsAwaited = min(shard.state.pongsAwaited, 1)
             try notePong(of: shard.state.survey)
-        case .formerClients(let numbers): shard.state.endedClients = EndedClients(numbers)
+        case .formerClients(let numbers):
+            shard.state.endedClients = EndedClients(numbers)
+            shard.work.timers.checkAllClients()
         case .clientEnded(let client):
             shard.state.endedClients?.insert(client)
+            shard.work.timers.check(client: client.opened)
             if system.skipError == nil { (instance as? any ClientAware)?.note(ended: client) }
         case _ where shard.state.halt != nil, .begin: break
         case .visit(let transaction): try carry(transaction)

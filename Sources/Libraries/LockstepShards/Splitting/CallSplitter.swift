@@ -2,7 +2,7 @@
 ///
 /// This is a two-phase commit. The call is split into one part for each slot. Each slot is locked, and reports what its part would do.
 /// One shard decides from all reports, and the slots then run their parts. The runtime does not look into the bytes.
-@_documentation(visibility: internal)
+@_spi(Services)
 public protocol CallSplitter: LocalKeysUser {
     /// Returns the parts of a call, in the slots of its named keys; nil if the call needs all its entries in one shard. Changes nothing.
     func split(_ call: inout Delivery) throws -> SplitCall?
@@ -28,11 +28,11 @@ extension CallSplitter {
 }
 
 /// Some bytes for each of some slots.
-@_documentation(visibility: internal)
+@_spi(Services)
 public typealias SlotBytes = [Int: [UInt8]]
 
 /// A call as a ``CallSplitter`` has split it.
-@_documentation(visibility: internal)
+@_spi(Services)
 public struct SplitCall: Sendable {
     /// The end of a split call.
     public struct Decision: Sendable {

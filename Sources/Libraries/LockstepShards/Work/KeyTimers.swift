@@ -16,6 +16,8 @@ struct KeyTimer: Codable, Sendable {
     var refusals: Int?
     /// The time of the next attempt after a refusal, in nanoseconds.
     var retryAt: Int64?
+    /// True while the timer waits for the end of the client whose number is its ``order``; otherwise nil. Such a timer is never due.
+    var waitsForClient: Bool?
 
     /// Returns the timer that follows a run of this timer; nil unless this timer repeats.
     func next(at now: Timestamp) -> KeyTimer? {
@@ -39,6 +41,13 @@ struct KeyTimers {
             due = timer.retryAt ?? timer.due
             order = timer.order
             self.item = item
+        }
+
+        /// Creates a place before the timers that wait for a client.
+        init(firstOfClient number: UInt64) {
+            due = .max
+            order = number
+            item = KeyItem(owner: 0, number: 0)
         }
 
         static func < (one: Self, other: Self) -> Bool {
@@ -85,6 +94,8 @@ struct KeyTimers {
     private(set) var alarms = ReplicatedSortedMap<Alarm, UInt64>()
     /// The serial of each timer that has been due, and has not run. Only the first such timer of a key may run.
     private var overdue = ReplicatedSortedMap<QueuePlace, UInt64>()
+    /// The numbers of the clients that may have ended, and for which timers may wait. The values have no meaning.
+    private(set) var clientsToCheck = ReplicatedSortedMap<UInt64, Bool>()
     var wakeUp: WakeUp?
 
     /// Sets a timer, or removes it. The alarms of a borrowed key change only when its loan returns.
@@ -129,6 +140,31 @@ struct KeyTimers {
         return first.item.owner == start.item.owner ? first : nil
     }
 
+    /// Notes that a client may have ended.
+    mutating func check(client number: UInt64) {
+        if firstAlarm(ofClient: number) != nil { clientsToCheck[number] = true }
+    }
+
+    /// Notes that any client may have ended.
+    mutating func checkAllClients() {
+        for (alarm, _) in alarms[Alarm(firstOfClient: ClientRoster.unlisted)...] { clientsToCheck[alarm.order] = true }
+    }
+
+    /// Removes the next alarm that waits for a client that has ended. Returns nil, and ends the check of that client, if there is none.
+    mutating func takeAlarm(ofClient number: UInt64, hasEnded: Bool) -> (alarm: Alarm, serial: UInt64)? {
+        guard hasEnded, let first = firstAlarm(ofClient: number) else {
+            clientsToCheck.removeValue(forKey: number)
+            return nil
+        }
+        alarms.removeValue(forKey: first.key)
+        return (first.key, first.value)
+    }
+
+    private func firstAlarm(ofClient number: UInt64) -> (key: Alarm, value: UInt64)? {
+        guard let first = alarms[Alarm(firstOfClient: number)...].first, first.key.order == number else { return nil }
+        return first
+    }
+
     /// Notes that a timer has begun to fire.
     mutating func noteDue(_ alarm: Alarm) {
         alarms.removeValue(forKey: alarm)
@@ -156,18 +192,24 @@ struct KeyTimers {
         let before = serials(of: removed)
         let after = serials(of: added)
         for (item, timer) in removed where after[Alarm(item, timer)] != timer.serial { disarm(item, timer) }
-        for (item, timer) in added where before[Alarm(item, timer)] != timer.serial { arm(item, timer) }
+        for (item, timer) in added where before[Alarm(item, timer)] != timer.serial {
+            arm(item, timer)
+            // The client may have ended while the timer was in another shard.
+            if timer.waitsForClient == true { check(client: timer.order) }
+        }
     }
 
     /// Gives each timer an alarm again, because a repair has dropped the transactions of the timers that were firing.
     mutating func renewAlarms() {
         for (item, timer) in table { alarms[Alarm(item, timer)] = timer.serial }
+        checkAllClients()
     }
 
     mutating func visitState<Visitor: StateVisitor & ~Copyable>(with visitor: inout Visitor) throws(Visitor.Failure) {
         try visitor.visit(collection: &table, named: KeyTableName.timers.rawValue)
         try visitor.visit(collection: &alarms, named: "lockstep.alarms")
         try visitor.visit(collection: &overdue, named: "lockstep.overdueTimers")
+        try visitor.visit(collection: &clientsToCheck, named: "lockstep.clientsToCheck")
         try visitor.visit(&wakeUp, named: "lockstep.wakeUp")
     }
 }

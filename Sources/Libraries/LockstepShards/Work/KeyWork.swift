@@ -3,6 +3,8 @@ struct KeyWork {
     var timers = KeyTimers()
     var calls = KeyCalls()
     var changes = KeyChangeLog()
+    /// These stay in the shard when their keys move.
+    var redirections = Redirections()
 
     /// Lets the tables take part in a move or a loan.
     mutating func join(_ work: inout KeyedMapVisit, isBorrowed: Bool, injectedBug: ShardBug?) {
@@ -36,5 +38,6 @@ struct KeyWork {
         try timers.visitState(with: &visitor)
         try calls.visitState(with: &visitor)
         try changes.visitState(with: &visitor)
+        try redirections.visitState(with: &visitor)
     }
 }

@@ -112,7 +112,7 @@ extension Shard: EffectOwner {
         let owner = actor.keys[0]
         let items =
             work.timers.table.items(of: owner...owner).map(\.key) + staged.timers.keys.filter { $0.owner == owner }
-        for item in items { cancelTimer(item) { $0.call.arguments.starts(with: actor.actorKey ?? []) } }
+        for item in items { cancelTimer(item) { $0.belongs(to: actor.actorKey ?? []) } }
     }
 
     package func settlement(of id: EffectID, with outcome: EncodedOutcome) -> EncodedCall? {
@@ -142,7 +142,7 @@ extension ReplicatedActor where Sharded: ShardedHandle<Self> {
     /// ```
     ///
     /// The call throws `keyNotNamed` if the method may not use the key.
-    @_documentation(visibility: internal)
+    @_spi(Services)
     public func withOwner<Value, Failure>(_ key: some ShardKey, _ body: () throws(Failure) -> Value) throws(Failure)
         -> Value
     {

@@ -131,7 +131,9 @@ extension ShardUpdate {
         }
         if let error = system.skipError { throw error }
         do {
-            try system.runHandler(of: settlement.outcome, for: settlement.sender.keys) { try runHandler(settlement) }
+            try system.runHandler(named: settlement.outcome.handlerName, for: settlement.sender.keys) {
+                try runHandler(settlement)
+            }
         } catch let error as LockstepError {
             let end = system.takeEndOfRefusal()
             guard end != nil || error.code == .outboxFull && shard.hasActorsByKey else { throw error }

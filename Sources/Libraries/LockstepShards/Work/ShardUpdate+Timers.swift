@@ -16,7 +16,9 @@ extension ShardUpdate {
 
     /// Makes sure that the group wakes the shard when its first timer is due.
     func planWakeUp() throws {
-        guard let due = shard.work.timers.alarms.first?.key.due, shard.state.halt == nil else { return }
+        let hasChecks = !shard.work.timers.clientsToCheck.isEmpty
+        let first = hasChecks ? system.context.now.nanoseconds : shard.work.timers.alarms.first?.key.due
+        guard let due = first, due < .max, shard.state.halt == nil else { return }
         let planned = shard.work.timers.wakeUp
         if let planned, planned.due <= due { return }
         let id = try system.setTimer(ShardMethod.wake.call(due), due: Timestamp(nanoseconds: due))
@@ -27,6 +29,7 @@ extension ShardUpdate {
     /// Gives each due timer an update of its own, so that an operator who skips a crashing timer loses no other timer.
     func wake() throws {
         shard.work.timers.wakeUp = nil
+        try fireTimersOfEndedClients(atMost: Self.firingsPerWakeUp)
         let now = system.context.now
         for _ in 0..<Self.firingsPerWakeUp {
             guard let (alarm, serial) = shard.work.timers.alarms.first, alarm.due <= now.nanoseconds else { return }
@@ -40,7 +43,7 @@ extension ShardUpdate {
         let owner = firing.item.owner
         guard shard.state.halt == nil, shard.owns(Slot.of(digest: owner)), let timer = timer(of: firing) else { return }
         // A timer that must wait would borrow its keys in vain.
-        if shard.work.timers.mustWait(firing.item, timer, isBorrowed: false) { return }
+        if timer.waitsForClient == nil, shard.work.timers.mustWait(firing.item, timer, isBorrowed: false) { return }
         let keys = ([owner] + timer.otherKeys).sorted()
         try carry(CrossShardTransaction(call: ShardMethod.fire.call(firing), caller: .timer, keys: keys))
     }
@@ -48,6 +51,15 @@ extension ShardUpdate {
     /// Runs a timer whose transaction has all its keys, unless the timer was cancelled, has run or must wait.
     func commit(_ firing: Firing) -> EncodedOutcome {
         guard let timer = timer(of: firing) else { return .result([]) }
+        guard timer.waitsForClient == nil || firing.hasFailed else {
+            // The client has ended. From now on the timer is an ordinary timer, which takes its turn among those of its key.
+            let id = system.reserveEffectID()
+            let due = system.context.now.nanoseconds
+            set(
+                KeyTimer(due: due, order: id.order, serial: id.serial, call: timer.call, otherKeys: []), as: firing.item
+            )
+            return .result([])
+        }
         let mustWait = shard.work.timers.mustWait(firing.item, timer, isBorrowed: isBorrowed(firing.item))
         if mustWait, !firing.hasFailed { return .result([]) }
         set(timer.next(at: system.context.now), as: firing.item)

@@ -1,3 +1,5 @@
+@_spi(Services) import Lockstep
+
 /// The work of the running keyed method. It takes effect when the method ends, unless the method's changes are undone.
 struct StagedWork {
     enum Step {

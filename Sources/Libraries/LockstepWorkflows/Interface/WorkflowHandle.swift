@@ -31,9 +31,7 @@ public struct WorkflowHandle<Input: Codable & Sendable, Output: Sendable>: Senda
     public func result(within timeout: Duration = .seconds(60)) async throws -> Output {
         guard let outcome = try await value(within: timeout, of: { try await ofExisting(waitForOutcome) }) else {
             // The status only improves the message.
-            let status = try? await WorkflowJournal.KeyHandle(
-                shards: journal.shards.within(.seconds(1)), actorKey: journal.actorKey
-            ).status()
+            let status = try? await journal.within(.seconds(1)).status()
             let state =
                 status?.phase == .paused
                 ? "is paused. \(status?.problem ?? "")" : "continues. Wait longer, or look at its status."

@@ -26,4 +26,6 @@ public struct WorkflowStatus: Codable, Sendable, Equatable {
     public let step: String?
     /// The reason for a pause or a failure, or the last error of a step that is retried.
     public let problem: String?
+    /// The names of the signals that the workflow has got and not received, in their order. A workflow that has ended never receives them.
+    public let unreceivedSignals: [String]
 }

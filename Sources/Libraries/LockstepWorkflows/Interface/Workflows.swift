@@ -56,7 +56,7 @@ extension Node {
         // The journal then pauses the workflow, and its status names the crash.
         options.failsCrashedEffects = true
         let run = { @Sendable [system = actorSystem] (request: WorkflowJournal.Effect, effect: EffectID) in
-            let journals = WorkflowJournal.Sharded(try await Shards(workflow.name, hostedBy: system))
+            let journals = WorkflowJournal.Sharded(Shards(named: workflow.name, in: system))
             let runner = try await WorkflowRunner(journals[request.workflow], as: effect)
             try await runner?.run(workflow, retention: retention, body)
         }
@@ -81,13 +81,16 @@ extension Client {
 extension ReplicatedActor {
     /// Lets the running update start a workflow, with the guarantees of a call of another actor.
     ///
-    /// See ``WorkflowHandle/start(_:timeLimit:)`` for the parameters.
-    ///
-    /// - Throws: An error if the input cannot be encoded.
+    /// See ``WorkflowHandle/start(_:timeLimit:)`` for the parameters. The update fails if the input cannot be encoded.
     @discardableResult
     public func startWorkflow<Input>(
         _ workflow: Workflow<Input, some Sendable>, id: String, _ input: Input, timeLimit: Duration? = nil
-    ) throws -> EffectID {
-        call(WorkflowJournal.self, workflow.name, key: id).start(try WireWriter.bytes(of: input), timeLimit: timeLimit)
+    ) -> EffectID {
+        do {
+            let journal = WorkflowJournal.Sharded(named: workflow.name)[id]
+            return call(journal).start(try WireWriter.bytes(of: input), timeLimit: timeLimit)
+        } catch {
+            return actorSystem.noteLeaveFailure(error)
+        }
     }
 }

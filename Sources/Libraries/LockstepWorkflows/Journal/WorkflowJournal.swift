@@ -143,7 +143,8 @@ distributed actor WorkflowJournal: ResultAware {
         var problem = pauseReason ?? outcome?.problem
         if problem == nil, case .retry(_, let error)? = pending?.wait { problem = error }
         return WorkflowStatus(
-            phase: phase, start: begun.date, stepCount: stepCount, step: pending?.id.description, problem: problem)
+            phase: phase, start: begun.date, stepCount: stepCount, step: pending?.id.description, problem: problem,
+            unreceivedSignals: signals.map(\.name))
     }
 
     private var begun: Start {
@@ -189,12 +190,8 @@ distributed actor WorkflowJournal: ResultAware {
         runner = nil
         input = []
         records = ReplicatedArray()
-        if !signals.isEmpty {
-            context.logger.warning(
-                "a workflow has ended without receiving some signals",
-                metadata: ["workflow": "\(key)", "signals": "\(signals.count)"])
-        }
-        signals = []
+        // The status still names the signals that the workflow has not received.
+        signals = signals.map { SentSignal(name: $0.name, value: []) }
         cancelTimer("limit")
         timer("retention", after: retention).remove()
         publish(.ended(outcome))
@@ -242,7 +239,7 @@ distributed actor WorkflowJournal: ResultAware {
 
     private func answerParents(with outcome: EncodedOutcome) {
         for parent in parents {
-            call(WorkflowJournal.self, parent.name, key: parent.id).childEnded(with: outcome, for: parent)
+            call(Sharded(named: parent.name)[parent.id]).childEnded(with: outcome, for: parent)
         }
         parents = []
     }
@@ -257,11 +254,11 @@ distributed actor WorkflowJournal: ResultAware {
         case .call(let call, let keys):
             pending = PendingStep(id: id, wait: .call(leave(call, keys: keys)))
         case .start(let name, let workflow, let input, let timeLimit):
-            let start = call(WorkflowJournal.self, name, key: workflow).start(input, timeLimit: timeLimit)
+            let start = call(Sharded(named: name)[workflow]).start(input, timeLimit: timeLimit)
             pending = PendingStep(id: id, wait: .call(start))
         case .awaitResult(let name, let workflow, let ownName):
             let parent = Parent(name: ownName, id: key, nonce: begun.nonce, step: records.count)
-            pending = PendingStep(id: id, wait: .workflow(call(WorkflowJournal.self, name, key: workflow).add(parent)))
+            pending = PendingStep(id: id, wait: .workflow(call(Sharded(named: name)[workflow]).add(parent)))
         case .suspend:
             break
         case .sleep(let duration):

@@ -111,7 +111,7 @@ final class WorkflowRunner: Sendable {
     private static func stop(after error: any Error, in subject: String) -> Replay.Stop {
         let known = error as? LockstepError
         if known?.code == .noSuchActor { return .suspended }
-        if Task.isCancelled || known?.isTransient == true || known?.isMemberOut == true { return .failed(error) }
+        if Task.isCancelled || isUnanswered(error) { return .failed(error) }
         return .paused(reason: "\(subject) of the workflow cannot be read or recorded: \(error)")
     }
 
@@ -250,7 +250,8 @@ extension WorkflowRunner: CallInterceptor {
 
     private static func isUnanswered(_ error: any Error) -> Bool {
         guard let error = error as? LockstepError else { return false }
-        return error.isTransient || error.isMemberOut
+        // A member that has restarted may host the workflows before their actors.
+        return error.isTransient || error.isMemberOut || error.code == .groupNotHosted
     }
 
     var refusal: LockstepError {

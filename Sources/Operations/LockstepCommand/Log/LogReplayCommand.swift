@@ -1,5 +1,5 @@
 import ArgumentParser
-import Lockstep
+@_spi(Services) import Lockstep
 import LockstepConsole
 import LockstepProcesses
 import LockstepSettings

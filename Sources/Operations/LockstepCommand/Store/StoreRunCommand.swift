@@ -1,7 +1,7 @@
 import ArgumentParser
 import CLockstep
 import Glibc
-import Lockstep
+@_spi(Services) import Lockstep
 import LockstepCollectives
 import LockstepConsole
 import LockstepCoordination

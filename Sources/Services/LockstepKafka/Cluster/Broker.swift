@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(Services) import Lockstep
 import LockstepServing
 import LockstepStreams
 import NIOCore

@@ -1,5 +1,5 @@
 import Distributed
-import Lockstep
+@_spi(Services) import Lockstep
 
 /// The group whose oldest replica is the dispatcher. Its state is the dispatcher's last report, so every member can show the pipelines.
 @Replicated

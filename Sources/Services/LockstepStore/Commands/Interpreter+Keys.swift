@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 extension Command {
     /// The commands for keys of any type.

@@ -1,5 +1,5 @@
 import Dispatch
-import LockstepShards
+@_spi(Services) import LockstepShards
 import Synchronization
 
 /// Runs Redis commands on the keys of one shard. Each command is a method, which reads ``arguments`` and writes one ``reply``.

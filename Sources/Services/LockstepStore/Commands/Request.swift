@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 /// Consecutive commands of one client, which a shard runs in their order. They may include whole transactions that watch no key.
 @Wire

@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 /// A walk over a long agenda that removes the keys of flushed databases. Each sweep takes one step. Until then such keys do no harm,
 /// because a sweep looks at a key itself before it removes anything.

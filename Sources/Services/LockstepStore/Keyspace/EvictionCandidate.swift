@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 /// A key that a node may choose to evict. The key is evicted only if it still has this version.
 @Wire

@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 extension Keyspace {
     /// The most keys that the choice of a random key passes.

@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 /// The keys of one shard during one call. All changes pass through this type, which gives them versions, and records them for the
 /// history, the subscriptions and the blocked clients.

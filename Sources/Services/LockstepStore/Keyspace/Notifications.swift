@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 /// The choice of keyspace notifications, and their way to the subscribers.
 @Wire

@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 /// The settings of a namespace that decide what an update does. They are replicated state, because all replicas must agree on them.
 ///

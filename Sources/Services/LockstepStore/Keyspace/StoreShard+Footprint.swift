@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 // Tells the runtime which keys a call may use, so that a read waits only for the writes to its own keys.
 //

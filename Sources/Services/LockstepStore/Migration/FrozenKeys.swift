@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 /// The copies of a shard's keys that exports read. A copy shares its memory with the keys that have not changed since.
 ///

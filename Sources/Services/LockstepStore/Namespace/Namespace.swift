@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 /// A replicated map from keys to versioned values, with its own shards, placement and durability.
 ///

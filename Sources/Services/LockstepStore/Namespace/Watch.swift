@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 /// The changes of the keys with a prefix. A watch never skips a change without saying so.
 ///

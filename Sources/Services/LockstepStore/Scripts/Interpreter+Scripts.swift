@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 extension Command {
     /// The commands that run and manage scripts, and the commands of a node that a script may use too.

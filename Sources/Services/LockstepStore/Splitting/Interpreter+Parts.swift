@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 // Runs the parts of a split request in their slots.
 extension Interpreter {

@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 /// Makes the response to a split request from the reports of its slots, and decides which parts run.
 final class SplitDecision {

@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 /// A request of several shards, as commands for each slot and the steps that make a response of their replies.
 struct SplitRequest {

@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(Services) import Lockstep
 import LockstepCollections
 
 /// An actor to which the coordinator passes the records of a stream.

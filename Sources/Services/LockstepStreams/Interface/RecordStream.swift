@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(Services) import Lockstep
 import Synchronization
 
 /// A stream of typed records in partitions. Each partition numbers its records from 0, and all readers see the same order.

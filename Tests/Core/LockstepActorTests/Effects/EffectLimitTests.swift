@@ -44,7 +44,7 @@ distributed actor Mailroom {
 
     distributed func sendThroughExtensionLater(_ count: Int) { timer(after: .zero).sendThroughExtension(count) }
 
-    distributed func callRefusingMethod() { call(Mailroom.self, "mail").send(0) }
+    distributed func callRefusingMethod() { call(Mailroom.Handle(named: "mail")).send(0) }
 
     distributed var requestCount: Int { requests }
 

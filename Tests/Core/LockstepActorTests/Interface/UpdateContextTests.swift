@@ -1,5 +1,5 @@
 import Foundation
-import Lockstep
+@_spi(Services) import Lockstep
 import LockstepCoreTesting
 import Testing
 

@@ -1,7 +1,7 @@
 import LockstepCoreTesting
 import Testing
 
-@testable import Lockstep
+@_spi(Services) @testable import Lockstep
 @testable import LockstepControlPlane
 @testable import LockstepEngine
 @testable import LockstepFixtures

@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(Services) import Lockstep
 import LockstepCoreTesting
 import Synchronization
 import Testing

@@ -1,5 +1,5 @@
 import Distributed
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 @Replicated
 distributed actor KeyedMapInHandler {

@@ -3,7 +3,7 @@ import LockstepCoreTesting
 import LockstepMonitoring
 import Testing
 
-@testable import Lockstep
+@_spi(Services) @testable import Lockstep
 @testable import LockstepControlPlane
 @testable import LockstepEncoding
 @testable import LockstepFixtures

@@ -22,7 +22,7 @@ package struct ClientRequestHandler: Sendable {
         guard !mayLackState(channel) else { return false }
         switch request {
         case .query(let call):
-            try ask(call, at: nil, number, reply)
+            try ask(call, number, reply)
             return true
         case .update(_, let id, let timeout, let method, let baggage, let arguments)
         where !channel.queue.throttle.isClosed:
@@ -61,8 +61,7 @@ package struct ClientRequestHandler: Sendable {
                 try await order(
                     .ofClient(method, id, baggage: baggage, arguments: arguments, stamp: channel.clock.nanoseconds),
                     channel, timeout: timeout, number, reply)
-            case .query(let call): try ask(call, at: nil, number, reply)
-            case .past(let call, let point): try ask(call, at: point, number, reply)
+            case .query(let call): try ask(call, number, reply)
             case .all(let call): try await askAll(call, number, reply)
             case .keep(let group, let key), .watch(let group, let key, _):
                 // A watch needs a living session: its version would mean nothing in another history.
@@ -107,8 +106,7 @@ package struct ClientRequestHandler: Sendable {
         }
     }
 
-    private func ask(_ bytes: MemberCallBytes, at point: PastPoint?, _ number: UInt64, _ reply: @escaping Reply) throws
-    {
+    private func ask(_ bytes: MemberCallBytes, _ number: UInt64, _ reply: @escaping Reply) throws {
         let channel = try registry.channel(to: bytes.group)
         if let refusal = channel.queue.refusal { throw refusal }
         let view = registry.view
@@ -123,17 +121,11 @@ package struct ClientRequestHandler: Sendable {
                 reply(.refusal(number, because: LockstepError(.notExecuted, "The member did not run it: \(reason)")))
             }
         }
-        guard let point else {
+        guard let point = bytes.point else {
             if !channel.queue.poller.run({ $0.serve(call) }) { throw LockstepError.hasLeft }
             return
         }
-        let query = OutgoingQuery(
-            content: .asked(call), way: .local, deadline: call.deadline, reply: PendingReply(onCancel: .ends))
-        Task {
-            do { let _: Void = try await channel.answer(query, at: point) } catch {
-                reply(.refusal(number, because: error))
-            }
-        }
+        channel.answer(call, at: point) { reply(.refusal(number, because: $0)) }
     }
 
     private func askAll(_ bytes: MemberCallBytes, _ number: UInt64, _ reply: @escaping Reply) async throws {

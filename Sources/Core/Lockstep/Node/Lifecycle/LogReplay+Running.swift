@@ -1,4 +1,5 @@
 import Glibc
+@_spi(Services) import LockstepEngine
 
 extension LogReplay {
     /// Runs the replay on a thread of its own, until it ends or the task is cancelled.

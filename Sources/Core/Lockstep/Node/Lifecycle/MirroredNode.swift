@@ -5,7 +5,7 @@ import LockstepProtocol
 import Logging
 import Synchronization
 
-/// Serves the mirrors of nodes. `LockstepMirror` has the server, and puts it into a node's ``Mirroring``.
+/// Serves the mirrors of nodes. `LockstepMirror` has the server, and puts it into a node's `NodeConfiguration.mirror`.
 package protocol MirrorServer: Sendable {
     func serve(_ node: MirroredNode) throws -> any MirrorService
 }
@@ -20,7 +20,7 @@ package protocol MirrorService: Sendable {
 
 /// The parts of one incarnation of a node that `LockstepMirror` needs: its logs, its fence and its port.
 package struct MirroredNode: Sendable {
-    package let policy: Mirroring.Policy
+    package let policy: NodeConfiguration.Mirroring.Policy
     private let incarnation: Incarnation
     private let log: NodeLog
     private let fence: Fence

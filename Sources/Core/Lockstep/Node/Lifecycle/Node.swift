@@ -1,5 +1,5 @@
 import Distributed
-@_spi(RawGroups) import LockstepEngine
+@_spi(Services) @_spi(RawGroups) import LockstepEngine
 import LockstepFabric
 import LockstepLog
 import LockstepNetwork

@@ -1,8 +1,24 @@
 import Synchronization
 
 extension CallChannel {
-    /// Runs a query as of a point.
-    package nonisolated(nonsending) func answer<Value: Sendable>(_ query: OutgoingQuery, at point: PastPoint)
+    /// Runs a query of this node as of a point: here, or at a member with a replica if this node is a spare.
+    nonisolated(nonsending) func ask<Value: Sendable>(_ query: OutgoingQuery, at point: PastPoint) async throws -> Value
+    {
+        guard forwarding.isInUse else { return try await answer(query, at: point) }
+        forwarding.ask(query, at: point)
+        return try await query.reply.value()
+    }
+
+    /// Runs the query of another member or of a client as of a point, and passes the error to `fail` if the query could not run.
+    package func answer(_ call: MemberCall, at point: PastPoint, orElse fail: @escaping @Sendable (any Error) -> Void) {
+        let query = OutgoingQuery(
+            content: .asked(call), way: .local, deadline: call.deadline, reply: PendingReply(onCancel: .ends))
+        Task {
+            do { let _: Void = try await answer(query, at: point) } catch { fail(error) }
+        }
+    }
+
+    private nonisolated(nonsending) func answer<Value: Sendable>(_ query: OutgoingQuery, at point: PastPoint)
         async throws
         -> Value
     {

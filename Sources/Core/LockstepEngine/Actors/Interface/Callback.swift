@@ -1,7 +1,7 @@
 /// An update of another group that a service keeps in its state, and calls without knowing the type of that group.
 ///
 /// A service declares a protocol with the update, and makes the callback from a handle whose actor conforms. So no program names a method.
-@_documentation(visibility: internal)
+@_spi(Services)
 public struct Callback<Argument: Codable & Sendable>: Sendable, Hashable, Codable {
     /// The group that is called.
     public let group: GroupID
@@ -35,7 +35,7 @@ public struct Callback<Argument: Codable & Sendable>: Sendable, Hashable, Codabl
 
 extension ReplicatedActor {
     /// Leaves a call of a callback, with the guarantees of ``call(_:)``.
-    @_documentation(visibility: internal)
+    @_spi(Services)
     @discardableResult
     public func call<Argument>(_ callback: Callback<Argument>, with argument: Argument) -> EffectID {
         Outlet(actorSystem, callback.group, actorType: callback.actorType).leave(callback.method) {

@@ -104,6 +104,7 @@ extension Group {
             case .member(let channel): channel.current.queue.changes
             case .client(let client): client.watch(after: nil)
             case .past(_, let point): ChangeFeed.ended(because: point.refusal(in: id))
+            case .named(let binding): ChangeFeed.ended(because: binding.failure)
             }
         return Changes(feed: feed, start: feed.end, group: followed)
     }
@@ -121,6 +122,7 @@ extension Group {
             case .member(let channel): channel.current.queue.changes
             case .client(let client): client.watch(after: cursor)
             case .past(_, let point): ChangeFeed.ended(because: point.refusal(in: id))
+            case .named(let binding): ChangeFeed.ended(because: binding.failure)
             }
         return Changes(feed: feed, start: .after(cursor), group: followed, cursorSource: followed)
     }
@@ -159,6 +161,12 @@ extension Group {
 }
 
 extension ReplicatedHandle {
+    /// The changes that the actor publishes after this property was read: see ``Group/changes``.
+    public var changes: Changes<Replica> { group.changes }
+
+    /// Returns the changes that follow an earlier change of the actor: see ``Group/changes(after:)``.
+    public func changes(after cursor: ChangeCursor) -> Changes<Replica> { group.changes(after: cursor) }
+
     /// Returns the result of a query, and exactly the changes that this result lacks.
     ///
     /// ```swift

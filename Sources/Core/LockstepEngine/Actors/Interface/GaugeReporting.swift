@@ -7,6 +7,7 @@
 ///     return [table]
 /// }
 /// ```
+@_spi(Services)
 public protocol GaugeReporting: ReplicatedActor {
     /// Returns the numbers of this replica. The node calls the method on the replica's thread for each report, so the method must be
     /// quick, and must not change the state.

@@ -26,6 +26,7 @@ extension Group {
             case .member(let channel): try await channel.current.askAll(method, within: timeout, arguments)
             case .client(let client): try await client.askAll(method, within: timeout, arguments)
             case .past(_, let point): throw point.refusal(in: id)
+            case .named(let binding): throw binding.failure
             }
         return answers.map { Answer($0.member, $0.answer, decode: decode) }
     }

@@ -24,7 +24,7 @@ extension ReplicatedHandle {
 }
 
 extension Group {
-    fileprivate func at(_ point: PastPoint) -> Group {
+    package func at(_ point: PastPoint) -> Group {
         let present = if case .past(let present, _) = way { present } else { way }
         var group = Group(.past(present, point), consistency)
         group.timeout = timeout

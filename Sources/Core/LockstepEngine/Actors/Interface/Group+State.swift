@@ -18,7 +18,7 @@ extension Group {
     /// - Throws: The condition's error; ``LockstepError/Code/timedOut``; ``LockstepError/Code/notExecuted`` if the
     ///   condition could not be checked before the deadline; ``LockstepError/Code/notMember`` or
     ///   ``LockstepError/Code/excluded`` when the node is out of the cluster for good; or `CancellationError`.
-    @_documentation(visibility: internal)
+    @_spi(Services)
     public func wait(
         timeout: Duration? = nil, until condition: @escaping @Sendable (Replica.Queries) throws -> Bool
     ) async throws {
@@ -32,7 +32,7 @@ extension Group {
     /// ```
     ///
     /// Behaves like ``wait(timeout:until:)``, and returns the value.
-    @_documentation(visibility: internal)
+    @_spi(Services)
     @_disfavoredOverload
     public func wait<Value: Sendable>(
         timeout: Duration? = nil, for value: @escaping @Sendable (Replica.Queries) throws -> Value?

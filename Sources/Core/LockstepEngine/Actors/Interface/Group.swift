@@ -2,7 +2,7 @@ import Logging
 
 /// A group as its members and clients call it. ``ReplicatedActor/Handle`` wraps it with the methods of the actor.
 public struct Group<Replica: ReplicatedActor>: Sendable {
-    let way: GroupWay
+    private let givenWay: GroupWay
     /// The consistency of this handle's queries: which updates they may miss.
     public internal(set) var consistency: Consistency
     /// The time limit of a call through this handle, in nanoseconds. `Int64.max` means the time that the node or the
@@ -11,8 +11,15 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     /// The member's channel for its present incarnation. Throws in a client and for a handle of the past.
     var channel: CallChannel { get throws(LockstepError) { try way.channel } }
 
+    /// The way to the group. It is ``GroupWay/named(_:)`` only if the group of a decoded handle cannot be found now.
+    var way: GroupWay {
+        guard case .named(let binding) = givenWay else { return givenWay }
+        // The binding keeps the error for the call that needs the group.
+        return (try? binding.connection) ?? givenWay
+    }
+
     init(_ way: GroupWay, _ consistency: Consistency) {
-        self.way = way
+        givenWay = way
         self.consistency = consistency
     }
 
@@ -20,8 +27,16 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
 
     package init(_ channel: any ClientCalling) { self.init(.client(channel), .linearizable) }
 
+    /// Names a group that the node or the client of an actor system finds at the first call.
+    package init(named name: GroupID, in system: LockstepSystem?) {
+        let binding = LateBinding(name, in: system) { directory throws(LockstepError) in
+            try directory.group(name, of: Replica.self).way
+        }
+        self.init(.named(binding), .linearizable)
+    }
+
     /// The group's name.
-    public var id: GroupID { way.group }
+    public var id: GroupID { givenWay.group }
 
     /// The time for which the others may have gone on without this process: on a member,
     /// ``Node/timeSinceLeaseExpired``; in a client, the time since it sent the last message that the group received.
@@ -32,6 +47,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         case .member(let channel): .nanoseconds(channel.current.registry.pollers.lease.age)
         case .client(let client): .nanoseconds(client.silence)
         case .past(let present, _): Group(present, consistency).timeSinceLeaseExpired
+        case .named: .nanoseconds(Int64.max)
         }
     }
 
@@ -53,12 +69,13 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         }
     }
 
-    /// The time limit of the node's or the client's calls: the `callTimeout` of its configuration.
+    /// The time limit of the node's or the client's calls: the `callTimeout` of its configuration. It is zero while the handle cannot call.
     public var usualTimeout: Duration {
         switch way {
         case .member(let channel): channel.timeout
         case .client(let client): client.callTimeout
         case .past(let present, _): Group(present, consistency).usualTimeout
+        case .named: .zero
         }
     }
 
@@ -71,12 +88,13 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     /// The present incarnation of this member; nil in a client.
     public var incarnation: UInt64? { memberChannel?.current.registry.view.me.incarnation }
 
-    /// The name of this node or client.
+    /// The name of this node or client; empty while the handle cannot call.
     public var processName: String {
         switch way {
         case .member(let channel): channel.registry.view.me.name
         case .client(let client): client.clientName
         case .past(let present, _): Group(present, consistency).processName
+        case .named: ""
         }
     }
 
@@ -141,10 +159,14 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     ///
     /// - Throws: A ``LockstepError`` if the group cannot be asked. It is safe to ask again.
     public func outcome(of call: CallID) async throws -> CallOutcome {
-        switch way {
+        guard call.route == nil else {
+            throw LockstepError(.invalid, "The call \(call) was a call by key. Ask the handle of its key.")
+        }
+        return switch way {
         case .member(let channel): try await channel.current.outcome(of: call, within: timeout)
         case .client(let client): try await client.outcome(of: call, within: timeout)
         case .past(_, let point): throw point.refusal(in: id)
+        case .named(let binding): throw binding.failure
         }
     }
 
@@ -213,8 +235,12 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     func trySend(
         _ method: UInt32, isAwaited: Bool, _ arguments: (inout CallArguments) throws -> Void
     ) throws -> SendAttempt? {
-        guard case .member(let channel) = way, CallInterception.current == nil else { return nil }
-        return try channel.trySend(method, isAwaited: isAwaited, within: timeout, arguments)
+        guard CallInterception.current == nil else { return nil }
+        switch way {
+        case .member(let channel): return try channel.trySend(method, isAwaited: isAwaited, within: timeout, arguments)
+        case .named(let binding): throw binding.failure
+        case .client, .past: return nil
+        }
     }
 
     @usableFromInline
@@ -267,7 +293,8 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
             return try referenceScope.value(in: try await client.ask(method, at: point, within: timeout, arguments))
         case .past(let present, let point):
             let channel = try present.channel
-            return try await channel.answer(try channel.query(method, .local, within: timeout, arguments), at: point)
+            return try await channel.ask(try channel.query(method, .local, within: timeout, arguments), at: point)
+        case .named(let binding): throw binding.failure
         }
     }
 
@@ -286,7 +313,8 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
             _ = try await client.ask(method, at: point, within: timeout, arguments)
         case .past(let present, let point):
             let channel = try present.channel
-            return try await channel.answer(try channel.query(method, .local, within: timeout, arguments), at: point)
+            return try await channel.ask(try channel.query(method, .local, within: timeout, arguments), at: point)
+        case .named(let binding): throw binding.failure
         }
     }
 }
@@ -324,12 +352,15 @@ enum GroupWay: Sendable {
     // These two are indirect, so that the enum stays one word in size.
     indirect case client(any ClientCalling)
     indirect case past(GroupWay, PastPoint)
+    /// The way of a handle that was decoded, or made from a name.
+    case named(LateBinding<GroupWay>)
 
     var group: GroupID {
         switch self {
         case .member(let channel): channel.group
         case .client(let client): client.group
         case .past(let present, _): present.group
+        case .named(let binding): binding.name
         }
     }
 
@@ -338,6 +369,7 @@ enum GroupWay: Sendable {
         get throws(LockstepError) {
             switch self {
             case .member(let channel): return channel.current
+            case .named(let binding): return try binding.connection.channel
             case .past(_, let point): throw point.refusal(in: group)
             case .client:
                 throw LockstepError(
@@ -352,6 +384,7 @@ enum GroupWay: Sendable {
         get throws(LockstepError) {
             switch self {
             case .client(let client): return client
+            case .named(let binding): throw binding.failure
             case .past(_, let point): throw point.refusal(in: group)
             case .member: preconditionFailure("a member calls as a member")
             }

@@ -48,6 +48,7 @@ extension Group {
         case .member(let channel): channel.current.members
         case .client(let client): client.members
         case .past(let present, _): Group(present, consistency).members
+        case .named: []
         }
     }
 
@@ -68,6 +69,7 @@ extension Group {
         case .client(let client):
             return try decode(try await client.ask(member, method, consistency, within: timeout, arguments))
         case .past(_, let point): throw point.refusal(in: id)
+        case .named(let binding): throw binding.failure
         }
     }
 }

@@ -58,14 +58,6 @@ extension LockstepSystem {
     }
 }
 
-extension LockstepSystem {
-    /// Returns the route to an actor that this system's node hosts.
-    package func route(to name: GroupID, as type: any Sendable.Type) async throws -> any ReferenceRoute {
-        guard let directory = directory() else { throw LockstepError.hasLeft }
-        return try await directory.route(to: name, as: type)
-    }
-}
-
 extension LockstepSystem: ReferenceSystem {
     package static func make(weakOwner: (any AnyObject & Sendable)?) -> LockstepSystem {
         let directory = weakOwner as? any ReferenceDirectory
@@ -74,9 +66,9 @@ extension LockstepSystem: ReferenceSystem {
 }
 
 extension ActorSchema {
-    /// Returns the schemas, in this release, of the actors that this actor has references to or calls by type.
+    /// Returns the schemas, in this release, of the actors that this actor has handles of or references to.
     package func targetSchemas() -> [ActorSchema] {
-        (local.references + local.calledActors).compactMap { ($0 as? any ReplicatedActor.Type)?.schema }
+        local.references.compactMap { ($0 as? any ReplicatedActor.Type)?.schema }
     }
 }
 
@@ -95,6 +87,7 @@ extension Group {
         case .member(let channel): channel.registry.references.scope
         case .client(let client): client.referenceScope
         case .past(let present, _): Group(present, consistency).referenceScope
+        case .named(let binding): binding.referenceScope
         }
     }
 }

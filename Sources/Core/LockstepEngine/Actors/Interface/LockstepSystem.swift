@@ -628,11 +628,10 @@ public final class LockstepSystem: DistributedActorSystem {
     /// Runs the handler of an outcome as a call of its own. Throws instead if it has crashed the members; after repeated crashes,
     /// ``takeEndOfRefusal()`` says when to try again.
     ///
-    /// - Parameter keys: The positions of the keys that get the outcome.
-    package func runHandler(of outcome: EncodedOutcome, for keys: [UInt64], _ handler: () throws -> Void) throws {
+    /// - Parameter keys: The positions of the keys for which the handler runs.
+    package func runHandler(named name: String, for keys: [UInt64], _ handler: () throws -> Void) throws {
         defer { lockstep_crash_mark_call(0) }
         if let hasCrashed = countCall() {
-            let name = outcome.hasReturned ? "effectSucceeded(_:)" : "effectFailed(_:)"
             if hasCrashed {
                 logger.error(
                     "a handler has crashed the members, and is skipped",

@@ -4,17 +4,43 @@ public struct Outlet: Sendable {
     private enum Destination {
         case timer(LockstepSystem, TimerPlan)
         case group(LockstepSystem, Outbox.Target, isOfRuntime: Bool)
+        case refused(LockstepSystem, LockstepError)
     }
 
     private let destination: Destination
     /// The positions of the keys that the called method names, in the order of its parameters.
     package var keys: [UInt64] = []
+    /// The key of the called actor, which comes before the arguments; nil for a timer and for an actor without a key.
+    package private(set) var actorKey: ActorID.Key?
+    /// True while the call is for the shards of an actor, and has not got its ``keys``.
+    package var needsKeys = false
 
     package init(_ system: LockstepSystem, _ plan: TimerPlan) { destination = .timer(system, plan) }
 
-    package init<Target: ReplicatedActor>(_ system: LockstepSystem, _ type: Target.Type, _ group: GroupID) {
-        // The name of the type in the schema, without the work of making the schema.
-        self.init(system, group, actorType: _typeName(Target.self, qualified: false))
+    /// Creates an outlet for the actor that a handle names.
+    ///
+    /// - Parameter inShards: True if the actor has shards. The calls then go to the first shard, which always exists and passes them on.
+    package init(
+        _ system: LockstepSystem, to id: ActorID, of type: (some ReplicatedActor).Type, inShards: Bool,
+        hasTimeLimit: Bool
+    ) {
+        do throws(LockstepError) {
+            try id.checkKey()
+            guard !hasTimeLimit else {
+                throw LockstepError(
+                    .unsupported,
+                    "The handle of \"\(id.group)\" has a time limit, and a call that an update leaves waits for its receiver. Remove `within`, and set a timer."
+                )
+            }
+            // The name of the type in the schema, without the work of making the schema.
+            let target = Outbox.Target(
+                group: inShards ? GroupID("\(id.group)/0") : id.group, type: _typeName(type, qualified: false))
+            destination = .group(system, target, isOfRuntime: false)
+        } catch {
+            destination = .refused(system, error)
+        }
+        actorKey = id.key
+        needsKeys = inShards
     }
 
     package init(_ system: LockstepSystem, _ group: GroupID, actorType: String?) {
@@ -40,12 +66,17 @@ public struct Outlet: Sendable {
     /// Lets the running update fail when its method returns, because a call cannot be left.
     package func fail(_ error: any Error) -> EffectID {
         switch destination {
-        case .timer(let system, _), .group(let system, _, _): system.noteLeaveFailure(error)
+        case .timer(let system, _), .group(let system, _, _), .refused(let system, _): system.noteLeaveFailure(error)
         }
     }
 
     private func add(_ method: UInt32, _ arguments: (inout CallArguments) throws -> Void) throws -> EffectID {
+        guard !needsKeys else {
+            throw LockstepError(
+                .unsupported, "An update can call only the keyed methods of shards. Name a key with `@Keyed`.")
+        }
         switch destination {
+        case .refused(_, let error): throw error
         case .timer(let system, let plan):
             try system.checkRoom(for: .timers)
             let call = try EncodedCall(method, arguments)

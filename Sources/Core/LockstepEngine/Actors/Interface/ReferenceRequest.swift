@@ -23,10 +23,7 @@ struct ReferenceRequest {
             throw LockstepError(
                 .schemaMismatch, "\(route.schema.type) has no actors by key, and the ID has a key. Leave the key out.")
         }
-        if id.key?.bytes.isEmpty == true {
-            throw LockstepError(
-                .encodingFailed, "The key of the ID cannot be encoded. Check its `encode(to:)` and `keyBytes`.")
-        }
+        try id.checkKey()
         return ReferenceCall(method, key: id.key, arguments: arguments)
     }
 

@@ -225,10 +225,10 @@ where ActorSystem == LockstepSystem {
     func readState(from reader: inout StateReader) throws
 }
 
-/// The typed way to call a group: it has the methods of the actor, each of them `async throws`.
-public protocol ReplicatedHandle: Sendable {
+/// The ``ActorHandle`` of an actor without a key: the type `Handle` that ``Replicated(level:)`` adds to the actor.
+public protocol ReplicatedHandle: ActorHandle {
     /// The actor whose group this calls.
-    associatedtype Replica: ReplicatedActor
+    associatedtype Replica
 
     /// The group that is called.
     var group: Group<Replica> { get }

@@ -46,21 +46,21 @@ extension ReplicatedActor {
     @discardableResult
     public func cancel(_ id: EffectID) -> Bool { actorSystem.cancel(id) }
 
-    /// Leaves a call of another group. It runs there once, after the calls that this group left for it before.
+    /// Leaves a call of another actor. The call runs once, after the calls that this actor has left for the same receiver.
     ///
     /// ```swift
-    /// call(Ledger.self, "ledger").post(amount)
+    /// call(ledger).post(amount)
+    /// call(accounts[payee]).deposit(amount)
     /// ```
     ///
     /// The result is not awaited. If the call throws there, ``effectFailed(_:)`` is called here; a ``ResultAware`` actor also gets
-    /// the result. Only an update may leave a call.
-    public func call<Target: ReplicatedActor>(_ type: Target.Type, _ group: GroupID) -> Target.Deferred {
-        Target.Deferred(Outlet(actorSystem, type, group))
-    }
-
-    /// Leaves a call of the group that a reference names, with the guarantees of ``call(_:_:)``.
-    public func call<Target: ReplicatedActor>(_ reference: Target) -> Target.Deferred {
-        call(Target.self, reference.id.group)
+    /// the result. Only an update may leave a call. The call has no time limit, so a handle with a time limit fails the update.
+    public func call<Target: ActorHandle>(_ target: Target) -> Target.Replica.Deferred {
+        let id = target.actorID
+        return Target.Replica.Deferred(
+            Outlet(
+                actorSystem, to: id, of: Target.Replica.self, inShards: id.key != nil, hasTimeLimit: target.hasTimeLimit
+            ))
     }
 
     /// Schedules an external effect. One member passes it to the closure given to `host`, and retries while the closure

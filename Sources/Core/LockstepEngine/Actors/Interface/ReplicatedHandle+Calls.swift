@@ -15,7 +15,7 @@ extension ReplicatedHandle {
     /// ```
     ///
     /// An update that was sent and has no result by then throws ``LockstepError/Code/outcomeUnknown``: ask
-    /// ``Group/outcome(of:)`` for its outcome.
+    /// ``ActorHandle/outcome(of:)`` for its outcome.
     public func within(_ timeout: Duration) -> Self {
         var group = group
         group.timeout = min(max(timeout, .zero).nanoseconds, .max - 1)

@@ -7,7 +7,7 @@
 ///     private var receipts: [Int: String] = [:]
 ///
 ///     distributed func place(_ order: Int, price: Int) {
-///         open[call(Payments.self, "payments").charge(price)] = order
+///         open[call(payments).charge(price)] = order
 ///     }
 ///
 ///     func effectSucceeded(_ result: EffectResult) {
@@ -23,4 +23,9 @@ public protocol ResultAware: ReplicatedActor {
 extension ResultAware {
     /// Runs the actor's own method in its isolation.
     nonisolated func note(_ result: EffectResult) { inIsolation { $0.effectSucceeded(result) } }
+}
+
+extension EncodedOutcome {
+    /// The name of the actor's method that gets this outcome.
+    package var handlerName: String { hasReturned ? "effectSucceeded(_:)" : "effectFailed(_:)" }
 }

@@ -1,3 +1,5 @@
+@_spi(Services) import LockstepEncoding
+
 /// Collects the schema of a replicated actor. Code that ``Replicated(level:)`` generates fills it.
 @_documentation(visibility: internal)
 public struct SchemaBuilder {
@@ -11,7 +13,6 @@ public struct SchemaBuilder {
     private var effectDefaults = EffectDefaults()
     private var keyedMaps: [KeyedMapNames] = []
     private var formerNames: [String: [KeyedMapNames.Former]] = [:]
-    private var calledActors: [Any.Type] = []
     private var variables = ActorVariables()
     private var migrationLevels: [Int] = []
     private var hasStoredMaps = false
@@ -96,9 +97,6 @@ public struct SchemaBuilder {
         hasStoredMaps = true
     }
 
-    /// Adds an actor that updates call by type and name.
-    public mutating func add(called actor: Any.Type) { calledActors.append(actor) }
-
     /// Adds a variable of an actor by key.
     ///
     /// - Parameters:
@@ -139,7 +137,6 @@ public struct SchemaBuilder {
         schema.caseNames = describer.caseNames.isEmpty ? nil : describer.caseNames
         schema.local = LocalSchema(
             references: describer.references, partialTypes: describer.partialTypes, effectDefaults: effectDefaults)
-        schema.local.calledActors = calledActors
         schema.local.hasStoredMaps = hasStoredMaps
         schema.keyedMaps = keyedMaps.isEmpty ? nil : keyedMaps
         let migrated = formerNames.sorted { $0.key < $1.key }.map { KeyedMapNames($0.key, former: $0.value) }

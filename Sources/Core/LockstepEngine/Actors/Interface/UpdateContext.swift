@@ -57,7 +57,8 @@ public struct UpdateContext: Sendable {
     private var callerPlace = 0
     /// A seed that differs for each group name.
     private let groupSeed: UInt64
-    private var viewNumber: UInt64
+    /// The number of the view in which the update runs.
+    package private(set) var viewNumber: UInt64
     /// A seed that differs for each group name, each history and each view.
     private var viewSeed: UInt64 = 0
 

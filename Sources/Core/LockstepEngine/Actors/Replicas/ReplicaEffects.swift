@@ -178,7 +178,7 @@ final class ReplicaEffects<Actor: ReplicatedActor>: EffectRunner {
         }
         guard !settleWithKeys(outcome, of: id, on: actor), system.effectOwner?.hasActorsByKey != true else { return }
         // A handler that has crashed the members is skipped and logged. A handler that is only refused runs later.
-        try? system.runHandler(of: outcome, for: []) { actor.handle(outcome, of: id) }
+        try? system.runHandler(named: outcome.handlerName, for: []) { actor.handle(outcome, of: id) }
         system.logLeaveFailure()
         guard let end = system.takeEndOfRefusal() else { return }
         let notice = RuntimeNotice.missedOutcome(PlacedOutcome(place: place, outcome: outcome))

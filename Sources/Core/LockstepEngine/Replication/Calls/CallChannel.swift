@@ -282,6 +282,7 @@ package final class CallChannel: Sendable {
     /// Returns the outcome of an update of any member or client.
     package func outcome(of call: CallID, within timeout: Int64 = .max) async throws -> CallOutcome {
         switch call.origin {
+        case .ticket: return .unknown
         case .member(let message):
             // In this order: an update that runs in between is found.
             let (isOver, lacksState) = try await onPoller { loop, groupIndex in

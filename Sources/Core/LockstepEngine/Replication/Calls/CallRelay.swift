@@ -46,7 +46,7 @@ enum CallRelay {
         guard isUnsharded else { return }
         throw LockstepError(
             .schemaMismatch,
-            "\"\(name)\" is hosted without shards. Leave the call with `call(\(type).self, \"\(name)\")`.")
+            "\"\(name)\" is hosted without shards. Call it through a `\(type).Handle`.")
     }
 
     /// Returns a member that has the state of a group and sends in it. Consecutive turns give all such members.

@@ -295,14 +295,15 @@ package final class ForwardingSession: Sendable {
 
     // MARK: - Queries
 
-    private func ask(_ query: OutgoingQuery) {
+    /// Lets a member with a replica answer a query, as of a point in the history if one is given.
+    func ask(_ query: OutgoingQuery, at point: PastPoint? = nil) {
         guard case .call(let payload) = query.content else { return }
         Task(executorPreference: PollerTasks(queue.poller)) { [self] in
             do {
                 // A query that was lost with its member may have crashed it, and would crash the next member too.
                 let answer = try await retrying(by: query.deadline, except: .noAnswer) {
                     member in
-                    try await registry.calls.make(call(payload, for: query, to: member))
+                    try await registry.calls.make(call(payload, for: query, at: point, to: member))
                 }
                 query.reply.answer(with: ReplyOutcome(EncodedOutcome(answer), in: registry.references.scope))
             } catch {
@@ -311,7 +312,7 @@ package final class ForwardingSession: Sendable {
         }
     }
 
-    private func call(_ payload: [UInt8], for query: OutgoingQuery, to member: ClusterView.Member)
+    private func call(_ payload: [UInt8], for query: OutgoingQuery, at point: PastPoint?, to member: ClusterView.Member)
         -> MemberCalls.OutgoingCall
     {
         var call = CallArguments()
@@ -324,7 +325,7 @@ package final class ForwardingSession: Sendable {
         }
         let bytes = MemberCallBytes(
             group: queue.group, view: registry.view.number, way: query.way == .readIndex ? .ordered : query.way,
-            patience: max(0, query.deadline - now()), payload: call.bytes)
+            point: point, patience: max(0, query.deadline - now()), payload: call.bytes)
         return MemberCalls.OutgoingCall(member: member, bytes: bytes, isQuery: true, deadline: query.deadline)
     }
 }

@@ -86,10 +86,7 @@ package final class GroupRegistry: Sendable {
         parts = PartBudget(ValueLimit(bytes: configuration.valueLimitBytes))
         references.follow(self)
         pollers.disks.onRefusal { [weak self] refusal in self?.refuseGrowth { $0.disk = refusal } }
-        calls.serve(resultsWithin: parts.limit, clock: clock) { [weak self] call, reply in
-            guard let self else { return reply(.refused(LockstepError.hasLeft.message)) }
-            CallRelay.take(call, in: self, reply: reply)
-        }
+        calls.serve(self)
     }
 
     /// The memory that is left in a container of which the node's memory limit is four fifths; nil without such a limit.

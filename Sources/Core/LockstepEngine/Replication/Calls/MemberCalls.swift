@@ -10,6 +10,7 @@ import Synchronization
 package final class MemberCalls: Sendable {
     /// With the longest results this fills half of the mesh's buffer for a node that does not read.
     private static let onTheirWayMax = 32
+    private static let hostsNothing = "The member hosts no group."
 
     private let pollers: Pollers
     /// The question counter. It starts at random, so that no node takes the answer to another node's question.
@@ -33,14 +34,12 @@ package final class MemberCalls: Sendable {
         var open: [UInt64: OpenCall] = [:]
         var ways: [Way: Traffic] = [:]
         var failure: LockstepError?
-        var relay: Relay?
+        /// The registry of the present incarnation, which keeps these calls.
+        weak var registry: GroupRegistry?
         var valueLimit = ValueLimit.usual
         /// Answers carry its time, so that an update that follows an answer is later than the update that has given it.
         var clock: HybridClock?
     }
-
-    /// Takes a call between groups from a member, and replies once.
-    typealias Relay = @Sendable (RelayedCall, _ reply: @escaping @Sendable (MemberReply) -> Void) -> Void
 
     fileprivate struct OpenCall {
         let call: OutgoingCall
@@ -209,8 +208,8 @@ package final class MemberCalls: Sendable {
             guard let call = try? RelayedCall(checking: bytes) else { return }
             // Calls of another group stay in its outbox, and hold up all later calls, until their outcomes arrive.
             let reply = replying(to: call.question, of: node, within: call.isForwarded ? .largest : nil)
-            guard let relay = state.withLock({ $0.relay }) else { return reply(.refused("The member hosts no group.")) }
-            relay(call, reply)
+            guard let registry = state.withLock({ $0.registry }) else { return reply(.refused(Self.hostsNothing)) }
+            CallRelay.take(call, in: registry, reply: reply)
         case LongMessages.partKind:
             guard let mesh = state.withLock(\.mesh), let (kind, whole) = messages.receive(bytes, from: node, over: mesh)
             else { return }
@@ -227,12 +226,12 @@ package final class MemberCalls: Sendable {
         }
     }
 
-    /// Sets the limit of the results that this node sends, and the function that takes the calls which other members relay through it.
-    func serve(resultsWithin limit: ValueLimit, clock: HybridClock, relay: @escaping Relay) {
+    /// Lets a registry take the calls that other members relay through this node, and their queries of the past.
+    func serve(_ registry: GroupRegistry) {
         state.withLock {
-            $0.valueLimit = limit
-            $0.clock = clock
-            $0.relay = relay
+            $0.valueLimit = registry.parts.limit
+            $0.clock = registry.clock
+            $0.registry = registry
         }
     }
 
@@ -263,7 +262,20 @@ package final class MemberCalls: Sendable {
             caller: node, group: bytes.group, view: bytes.view, way: bytes.way, mode: bytes.mode,
             deadline: coarseDeadline(after: bytes.patience), payload: bytes.payload, reply: reply
         )
+        if let point = bytes.point { return answer(call, at: point) }
         if !pollers.poller(of: call.group).run({ $0.serve(call) }) { call.refuse(LockstepError.hasLeft.message) }
+    }
+
+    private func answer(_ call: MemberCall, at point: PastPoint) {
+        // Whatever keeps this node from hosting the group, the caller asks another member.
+        guard let channel = try? state.withLock({ $0.registry })?.channel(to: call.group) else {
+            return call.refuse(Self.hostsNothing)
+        }
+        channel.answer(call, at: point) { error in
+            let error = error as? LockstepError ?? LockstepError(.notExecuted, "\(error)")
+            let concernsThisMember = error.isTransient || error.code == .notReplica
+            call.reply(concernsThisMember ? .refused(error.message) : .answered(.failure(error)))
+        }
     }
 
     // MARK: - Deadlines

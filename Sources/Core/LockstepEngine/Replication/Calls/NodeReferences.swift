@@ -23,9 +23,28 @@ package final class NodeReferences: ReferenceDirectory {
         state.withLock { if $0.sharded[name] === route { $0.sharded[name] = nil } }
     }
 
+    package func group<Replica>(_ name: GroupID, of type: Replica.Type) throws(LockstepError) -> Group<Replica> {
+        guard let channel = try hosted(name) as? CallChannel, channel.actorType == type else {
+            throw LockstepError(
+                .schemaMismatch, "This node does not host \"\(name)\" as one \(type). Check the handle's name and type."
+            )
+        }
+        return Group(channel)
+    }
+
+    package func shards(_ name: GroupID, of type: (some ReplicatedActor).Type) throws(LockstepError)
+        -> any ReferenceRoute
+    {
+        try hosted(name)
+    }
+
     package nonisolated(nonsending) func route(to group: GroupID, as type: any Sendable.Type) async throws
         -> any ReferenceRoute
     {
+        try hosted(group)
+    }
+
+    private func hosted(_ group: GroupID) throws(LockstepError) -> any ReferenceRoute {
         let (registry, sharded) = state.withLock { ($0.registry, $0.sharded[group]) }
         if let sharded { return sharded }
         guard let registry else { throw LockstepError.hasLeft }

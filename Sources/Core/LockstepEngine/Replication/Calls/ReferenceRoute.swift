@@ -1,7 +1,16 @@
 import Synchronization
 
-/// Finds the groups and the sharded actors that the references of a node or a client name.
+/// Finds the groups and the sharded actors that the references and the decoded handles of a node or a client name.
 package protocol ReferenceDirectory: AnyObject, Sendable {
+    /// The scope in which results are decoded.
+    var scope: ReferenceScope { get }
+
+    /// Returns the group for the handles of a type.
+    func group<Replica>(_ name: GroupID, of type: Replica.Type) throws(LockstepError) -> Group<Replica>
+
+    /// Returns the shards for the handles of a type.
+    func shards(_ name: GroupID, of type: (some ReplicatedActor).Type) throws(LockstepError) -> any ReferenceRoute
+
     /// Returns the route for references of a type, which is an actor or the stub of a protocol.
     nonisolated(nonsending) func route(to group: GroupID, as type: any Sendable.Type) async throws -> any ReferenceRoute
 

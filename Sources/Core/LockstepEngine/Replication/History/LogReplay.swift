@@ -7,6 +7,7 @@
 ///
 /// Each directory gets one replica. The replicas are compared with each other, and with the snapshots that they pass. Name one directory
 /// twice to find an update that is not deterministic. The last updates of a log may never have been answered.
+@_spi(Services)
 public struct LogReplay: Sendable, Hashable, Codable {
     /// The group whose log runs.
     public var group: GroupID

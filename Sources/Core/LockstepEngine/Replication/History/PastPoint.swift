@@ -42,7 +42,7 @@ package enum PastPoint: Sendable, Hashable, Codable, CustomStringConvertible {
     }
 
     /// Returns the error for any use of a handle to the past but a query.
-    func refusal(in group: GroupID) -> LockstepError {
+    package func refusal(in group: GroupID) -> LockstepError {
         LockstepError(
             .unsupported,
             "This handle shows \"\(group)\" as of \(self), and answers only plain queries. Use the handle without `at`."

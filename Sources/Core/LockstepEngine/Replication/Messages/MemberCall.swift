@@ -94,17 +94,22 @@ package struct MemberCallBytes: Hashable, Sendable, Codable {
     package let way: QueryWay
     /// Nil for an ordinary call.
     package let mode: QueryMode?
+    /// The point in the history that a query sees; nil for the present.
+    package let point: PastPoint?
     /// The caller's timeout, in nanoseconds. The name of the field is part of the message.
     package let patience: Int64
     /// The call in the format of ``CallHeader``, with the number of the question.
     package let payload: [UInt8]
 
-    package init(group: GroupID, view: UInt64, way: QueryWay, mode: QueryMode? = nil, patience: Int64, payload: [UInt8])
-    {
+    package init(
+        group: GroupID, view: UInt64, way: QueryWay, mode: QueryMode? = nil, point: PastPoint? = nil, patience: Int64,
+        payload: [UInt8]
+    ) {
         self.group = group
         self.view = view
         self.way = way
         self.mode = mode
+        self.point = point
         self.patience = patience
         self.payload = payload
     }
@@ -116,7 +121,10 @@ package struct MemberCallBytes: Hashable, Sendable, Codable {
 }
 
 extension MemberCallBytes: ControlValue {
-    package var isValid: Bool { group.name.fitsName && way != .readIndex && patience >= 0 && questionInPayload != nil }
+    package var isValid: Bool {
+        let isOfOneKind = mode == nil || point == nil
+        return group.name.fitsName && way != .readIndex && patience >= 0 && questionInPayload != nil && isOfOneKind
+    }
 }
 
 /// The reply to a call to one member, as it travels.

@@ -1,6 +1,6 @@
 import Distributed
 import Lockstep
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 struct Seat: Hashable, Codable, Sendable {}
 

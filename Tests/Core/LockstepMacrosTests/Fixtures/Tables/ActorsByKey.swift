@@ -1,5 +1,5 @@
 import Distributed
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 let spelledElsewhere = Int.self
 
@@ -42,14 +42,12 @@ distributed actor MembersByKey {
     // expected-error @-1 {{an actor by key cannot use '@Direct'; use an update or a query}}
     @Migration(to: 2) static func upgrade(_ state: inout SavedState) throws {}
     // expected-error @-1 {{an actor by key cannot use '@Migration'; mark the variable '@Migrated'}}
-    func sessionEnded(_ session: SessionKey) {}
-    // expected-error @-1 {{'sessionEnded(_:)' has no key, so no actor by key can run it}}
     func viewChanged(_ view: GroupView) {}
     // expected-error @-1 {{'viewChanged(_:)' has no key, so no actor by key can run it}}
     distributed func name() -> ActorID { id }
     // expected-error @-1 {{'id' names the shard of an actor by key}}
     distributed func own() -> MembersByKey { self }
-    // expected-error @-1 {{'self' runs all keys of its shard; use 'reference'}}
+    // expected-error @-1 {{'self' runs all keys of its shard; use 'handle'}}
 }
 
 @Replicated(key: Int.self)
@@ -61,10 +59,8 @@ distributed actor UsesByKey {
     // expected-error @-1 {{actor-isolated property 'count' can not be referenced}}
 
     distributed func add() {
-        call(UsesByKey.self, "uses").add()
-        // expected-warning @-1 {{a call of an actor by key needs a key; add 'key:'}}
-        call(UsesByKey.self, "uses", shards: 8).add()
-        // expected-warning @-1 {{a call of an actor by key needs a key; add 'key:'}}
+        call(Sharded(named: "uses")[1]).add()
+        call(handle).add()
     }
 }
 

@@ -1,13 +1,5 @@
 import FoundationEssentials
 
-/// Some actors in the order of an index.
-public struct ActorPage<Key: ShardKey, Value: Sendable>: Sendable {
-    /// The key of each actor, with the value of its indexed variable.
-    public let rows: [(key: Key, value: Value)]
-    /// The cursor for the next page; nil if this is the last page.
-    public let next: PageCursor?
-}
-
 /// The position after a page. It stays valid in other processes, and through restarts and resizes.
 public struct PageCursor: Codable, Hashable, Sendable {
     fileprivate let index: String
@@ -33,15 +25,16 @@ extension ShardedHandle where Replica: KeyedActor {
     ///   - variable: The indexed variable.
     ///   - range: The values that are listed; nil for all values.
     ///   - order: `.forward` begins with the lowest value. Actors with equal values come in an order that never changes.
-    ///   - cursor: The ``ActorPage/next`` of the previous page; nil for the first page.
+    ///   - cursor: The `next` of the previous page; nil for the first page.
     ///   - limit: The most rows of the page, from 1 to 10,000.
+    /// - Returns: The key of each actor with the value of its variable, and the cursor for the next page, which is nil after the last page.
     /// - Throws: `invalid` for a wrong limit, or for the cursor of another index; `schemaMismatch` if a member's release lacks the index; or the errors
     ///   of a query.
     public nonisolated(nonsending) func page<Value>(
         by variable: KeyPath<Replica.LockstepState.LockstepIndexes, ActorIndex<Replica.LockstepState, Value>>,
         in range: (any RangeExpression<Value>)? = nil, order: SortOrder = .forward, after cursor: PageCursor? = nil,
         limit: Int = 100
-    ) async throws -> ActorPage<Replica.Key, Value> {
+    ) async throws -> (rows: [(key: Replica.Key, value: Value)], next: PageCursor?) {
         guard (1...Self.pageRowsMax).contains(limit) else {
             throw LockstepError(.invalid, "The limit of a page is \(limit); it must be from 1 to \(Self.pageRowsMax).")
         }
@@ -51,9 +44,10 @@ extension ShardedHandle where Replica: KeyedActor {
         let query = PageQuery(index: index, bounds: try WireWriter.bytes(of: bounds), limit: limit + 1)
         let parts: [[IndexRow<Value>]] = try await shards.askAll(ShardMethod.page.call(query), about: Slot.all)
         let rows = parts.joined().sorted(by: bounds.precedes)
-        return ActorPage(
+        return (
             rows: try rows.prefix(limit).map { (try WireReader.value(in: $0.key), $0.value) },
-            next: rows.count > limit ? PageCursor(index: index, row: try WireWriter.bytes(of: rows[limit - 1])) : nil)
+            next: rows.count > limit ? PageCursor(index: index, row: try WireWriter.bytes(of: rows[limit - 1])) : nil
+        )
     }
 }
 

@@ -1,0 +1,54 @@
+/// The argument of ``ShardMethod/endSession``: the end of a client, on its way to an actor that the client has updated.
+///
+/// The update leaves a timer that waits for the client instead of a time. So the news follows the key through moves and loans as any timer does.
+@Wire
+struct SessionEnd: Codable, Sendable {
+    /// The encoded key of the actor.
+    let actorKey: [UInt8]
+    let client: SessionKey
+}
+
+extension Shard {
+    /// Returns the timer that waits for the end of a client; nil if the actor at a position has that timer already.
+    func newTimer(for end: SessionEnd, of owner: UInt64, in system: LockstepSystem) throws -> (
+        item: KeyItem, timer: KeyTimer
+    )? {
+        let item = WorkOwners(keys: [owner], actorKey: end.actorKey).item(
+            ofTimer: "lockstep.client \(end.client)", of: owner)
+        guard (staged.timers[item] ?? work.timers.table[item]) == nil else { return nil }
+        let timer = KeyTimer(
+            due: .max, order: end.client.opened, serial: system.reserveEffectID().serial,
+            call: try ShardMethod.endSession.call(end), otherKeys: [], waitsForClient: true)
+        return (item, timer)
+    }
+}
+
+extension KeyTimer {
+    /// Returns true if this timer belongs to the actor with an encoded key. Two keys may share a position.
+    func belongs(to actorKey: [UInt8]) -> Bool {
+        guard call.method == ShardMethod.endSession.number else { return call.arguments.starts(with: actorKey) }
+        // The shard has encoded the argument itself.
+        return (try? ShardMethod.argument(of: call) as SessionEnd)?.actorKey == actorKey
+    }
+}
+
+extension ShardUpdate {
+    /// Lets the timers that wait for ended clients begin to fire, up to a limit.
+    func fireTimersOfEndedClients(atMost limit: Int) throws {
+        for _ in 0..<limit {
+            guard let client = shard.work.timers.clientsToCheck.first?.key else { return }
+            let hasEnded = shard.state.endedClients?.contains(client) == true
+            guard let (alarm, serial) = shard.work.timers.takeAlarm(ofClient: client, hasEnded: hasEnded) else {
+                continue
+            }
+            _ = try system.setTimer(
+                ShardMethod.fire.call(Firing(item: alarm.item, serial: serial)), due: system.context.now)
+        }
+    }
+
+    /// Runs the actor's `sessionEnded`, in the transaction of a timer.
+    func commit(_ end: SessionEnd) throws {
+        if let error = system.skipError { throw error }
+        try shard.actors?.runHandler(for: end, on: instance)
+    }
+}

@@ -1,0 +1,104 @@
+import LockstepTesting
+import Testing
+
+@testable import LockstepShards
+
+@Replicated(key: Int.self)
+distributed actor Berth: ClientAware {
+    private var holder: SessionKey?
+    private var ends = 0
+
+    @Keyed(by: "others")
+    distributed func take(with others: [Int]) {
+        let client = context.client
+        holder = client
+        for other in others { withActor(other) { $0.holder = client } }
+        timer("cleaning", after: .seconds(3600)).abandon()
+    }
+
+    @Keyed(by: "others") distributed func inspect(with others: [Int]) {}
+
+    distributed func abandon() { delete() }
+
+    func sessionEnded(_ session: SessionKey) {
+        ends += 1
+        if holder == session { holder = nil }
+    }
+
+    @Query distributed func isTaken() -> Bool { holder != nil }
+    @Query distributed func endCount() -> Int { ends }
+}
+
+@Suite("The ends of sessions at actors by key", .timeLimit(.minutes(2)))
+struct KeySessionTests {
+    private func host(on node: Node) async throws -> Berth.Sharded {
+        let options = GroupOptions(durability: node.configuration.dataDirectory == nil ? .inMemory : .everyMember)
+        return try await node.hostChecked("berths", shards: 2, placement: .everyone, options: options) {
+            Berth(actorSystem: $0)
+        }
+    }
+
+    private func expectOneEnd(of keys: Range<Int>, in berths: Berth.Sharded) async throws {
+        for key in keys { try await berths[key].wait(timeout: .seconds(60)) { try await !$0.isTaken() } }
+        for key in keys { #expect(try await berths[key].endCount() == 1) }
+    }
+
+    @Test("Each actor that a client has updated hears once of its end, also while the actor moves or is lent")
+    func duringMovesAndLoans() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            let own = try await host(on: cluster["a"])
+            let staying = try await cluster["a"].connectClient().shards(Berth.self, "berths")
+            try await staying[-1].take(with: [])
+            for (round, shardCount) in [3, 1, 4].enumerated() {
+                let keys = round * 600..<round * 600 + 600
+                let client = try await cluster["a"].connectClient()
+                let berths = try await client.shards(Berth.self, "berths")
+                try await berths[keys.lowerBound].take(with: Array(keys.prefix(20)))
+                for key in keys.dropFirst(20) { _ = try await berths[key].pipeline.take(with: []) }
+                for key in keys { try await berths[key].take(with: []) }
+                try await withThrowingTaskGroup(of: Void.self) { tasks in
+                    tasks.addTask { try await own.shards.resize(to: shardCount) }
+                    tasks.addTask {
+                        for key in keys.prefix(30) { try await own[key].inspect(with: Array(keys.prefix(10))) }
+                    }
+                    await client.close()
+                    try await tasks.waitForAll()
+                }
+                try await expectOneEnd(of: keys, in: own)
+            }
+            #expect(try await own[-1].isTaken())
+            #expect(try await own[-1].endCount() == 0)
+        }
+    }
+
+    @Test("An actor that was deleted, only read, or never changed hears nothing")
+    func forgotten() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            let own = try await host(on: cluster["a"])
+            let client = try await cluster["a"].connectClient()
+            let berths = try await client.shards(Berth.self, "berths")
+            for key in [0, 1, 2] { try await berths[key].take(with: []) }
+            try await berths[1].abandon()
+            try await own[2].abandon()
+            _ = try await berths[3].isTaken()
+            try await berths[4].inspect(with: [])
+            await client.close()
+            try await expectOneEnd(of: 0..<1, in: own)
+            try await cluster.advanceClock(by: .zero)
+            #expect(try await own.count == 1)
+        }
+    }
+
+    @Test("The actors hear of a client that has ended while the cluster was down")
+    func restart() async throws {
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            _ = try await host(on: cluster["a"])
+            let client = try await cluster["a"].connectClient()
+            try await client.shards(Berth.self, "berths")[0].take(with: Array(1..<10))
+            try await cluster.crash(["a"])
+            await client.close()
+            try await cluster.start(["a"])
+            try await expectOneEnd(of: 0..<10, in: host(on: cluster["a"]))
+        }
+    }
+}
