@@ -104,6 +104,24 @@ struct ShardPlanTests {
         return shares
     }
 
+    /// Runs a test on a cluster that it may add nodes to, and ends these nodes whatever the test does.
+    private func withGrowingCluster(of count: Int, _ test: (inout [Node]) async throws -> Void) async throws {
+        try await withCluster(of: count) { founders in
+            var nodes = founders
+            var failure: (any Error)?
+            do { try await test(&nodes) } catch { failure = error }
+            for node in nodes.dropFirst(founders.count) { await node.leave() }
+            if let failure { throw failure }
+        }
+    }
+
+    private func addNode(to nodes: inout [Node]) async throws {
+        var configuration = nodes[0].configuration
+        configuration.name = "further-\(nodes.count)"
+        nodes.append(try await Node.join(configuration, logger: nodes[0].logger))
+        _ = try await host(on: nodes[nodes.count - 1])
+    }
+
     /// Lets further nodes join or the last nodes leave, while each key is counted. Returns when each node has an equal share.
     private func change(
         _ nodes: inout [Node], to count: Int, shards: Int, _ counters: Counter.Sharded, _ rounds: inout Int
@@ -111,12 +129,7 @@ struct ShardPlanTests {
         async throws
     {
         while nodes.count > count { await nodes.removeLast().leave() }
-        while nodes.count < count {
-            var configuration = nodes[0].configuration
-            configuration.name = "further-\(nodes.count)"
-            nodes.append(try await Node.join(configuration, logger: nodes[0].logger))
-            _ = try await host(on: nodes[nodes.count - 1])
-        }
+        while nodes.count < count { try await addNode(to: &nodes) }
         let share = Slot.count * 3 / count
         while true {
             rounds += 1
@@ -128,21 +141,11 @@ struct ShardPlanTests {
     }
 
     private func follow(_ steps: [(members: Int, shards: Int)]) async throws {
-        try await withCluster(of: steps[0].members) { founders in
-            var nodes = founders
+        try await withGrowingCluster(of: steps[0].members) { nodes in
             var handles: [Counter.Sharded] = []
             for node in nodes { handles.append(try await host(on: node)) }
             var rounds = 0
-            var failure: (any Error)?
-            do {
-                for step in steps {
-                    try await change(&nodes, to: step.members, shards: step.shards, handles[0], &rounds)
-                }
-            } catch {
-                failure = error
-            }
-            for node in nodes.dropFirst(founders.count) { await node.leave() }
-            if let failure { throw failure }
+            for step in steps { try await change(&nodes, to: step.members, shards: step.shards, handles[0], &rounds) }
         }
     }
 
@@ -154,7 +157,7 @@ struct ShardPlanTests {
 
     @Test("A member that joins while another is leaving adds no shard")
     func joinDuringDeparture() async throws {
-        try await withCluster(of: 3) { nodes in
+        try await withGrowingCluster(of: 3) { nodes in
             var handles: [Counter.Sharded] = []
             for node in nodes { handles.append(try await host(on: node)) }
             let shards = handles[0].shards
@@ -168,14 +171,10 @@ struct ShardPlanTests {
             let group = try await shards.shard(0).group
             while try await !group.hasLeavingMember() { try await Task.sleep(for: .milliseconds(10)) }
 
-            var configuration = nodes[0].configuration
-            configuration.name = "successor"
-            let successor = try await Node.join(configuration, logger: nodes[0].logger)
-            _ = try await host(on: successor)
+            try await addNode(to: &nodes)
             // This is ten times the delay after which the actor would grow.
             try await Task.sleep(for: .seconds(2))
             #expect(try await shards.groupCount == 1)
-            await successor.leave()
         }
     }
 }

@@ -113,6 +113,20 @@ struct ActorHandleTests {
         }
     }
 
+    @Test("Releases can compare the whole of a type that contains handles")
+    func described() {
+        struct Shelf: Codable {
+            let jar: Jar.KeyHandle
+            let pantry: Pantry.Handle
+            let label: String
+        }
+        enum Place: Codable { case shelf(Shelf, height: Int), jar(Jar.KeyHandle, Jar.Sharded) }
+        let describer = TypeDescriber()
+        _ = describer.describe(Place.self)
+        #expect(describer.partialTypes.isEmpty)
+        #expect(Set(describer.references.map { "\($0)" }) == ["Jar", "Pantry"])
+    }
+
     @Test("A task cannot call a handle that was made from a name")
     func unbound() async throws {
         #expect(await code { _ = try await Jar.Sharded(named: "jars")["tips"].add(1) } == .notMember)

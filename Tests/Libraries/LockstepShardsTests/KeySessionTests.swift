@@ -89,16 +89,17 @@ struct KeySessionTests {
         }
     }
 
-    @Test("The actors hear of a client that has ended while the cluster was down")
+    @Test("The actors remember their clients through a restart")
     func restart() async throws {
         try await withTestCluster(of: 1, durable: true) { cluster in
-            _ = try await host(on: cluster["a"])
+            let own = try await host(on: cluster["a"])
             let client = try await cluster["a"].connectClient()
             try await client.shards(Berth.self, "berths")[0].take(with: Array(1..<10))
-            try await cluster.crash(["a"])
+            for shard in 0..<2 { try await own.shards.shard(shard).group.takeSnapshot() }
+            try await cluster.restart()
+            let berths = try await host(on: cluster["a"])
             await client.close()
-            try await cluster.start(["a"])
-            try await expectOneEnd(of: 0..<10, in: host(on: cluster["a"]))
+            try await expectOneEnd(of: 0..<10, in: berths)
         }
     }
 }

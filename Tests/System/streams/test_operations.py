@@ -220,5 +220,5 @@ def test_a_move_ends_although_its_writers_are_faster():
         for _ in range(3):
             writers.enter_context(repeating(lambda: write(store, "moves", [(None, noise)] * 1000), pause=0))
         run_lockstep("shards resize streams.partitions --to 2 --cluster", store.cluster)
-        for count in [1, 0]:
-            until(lambda count=count: values(store, "stream_moving_partitions") == [count])
+        until(lambda: any("a partition has moved" in store.path(f"{node}.log").read_text() for node in NODES))
+        until(lambda: values(store, "stream_moving_partitions") == [0])

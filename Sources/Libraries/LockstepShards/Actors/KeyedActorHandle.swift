@@ -23,6 +23,10 @@ extension KeyedActorHandle {
             shards: Shards(named: id.group, in: decoder.actorSystem), actorKey: try WireReader.value(in: key.bytes))
     }
 
+    /// The type of the actor's key.
+    @_documentation(visibility: internal)
+    public static var keyType: Any.Type? { Replica.Key.self }
+
     /// The name under which the actors are hosted, and the key.
     public var actorID: ActorID { ActorID(shards.id, key: actorKey) }
 

@@ -140,7 +140,10 @@ struct Maintenance {
             for topic in try await streams.router.topics(nil).values {
                 do {
                     for index in topic.misplaced(among: shardCount) {
-                        try await PartitionMove(of: topic[index], in: streams).run()
+                        guard let moved = try await PartitionMove(of: topic[index], in: streams).run() else { continue }
+                        node.logger.notice(
+                            "a partition has moved to another shard",
+                            metadata: ["stream": "\(topic.name)", "partition": "\(moved)"])
                     }
                 } catch let error as LockstepError where error.isDiskNearlyFull {
                     node.logger.warning(

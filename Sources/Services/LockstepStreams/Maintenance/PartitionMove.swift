@@ -15,10 +15,11 @@ struct PartitionMove {
         self.streams = streams
     }
 
-    func run() async throws {
+    /// Returns the index of the partition that has moved; nil if the topic needs no move.
+    func run() async throws -> Int? {
         let router = streams.router
         let topic = try await streams.coordinator.beginMove(of: partition, shardCount: router.shards.count)
-        guard let move = topic.move else { return }
+        guard let move = topic.move else { return nil }
         let moving = PartitionTarget(id: topic[move.index].id, revision: topic.revision)
         let home = topic.homes[move.index]
         let source = try await router.shard(home)
@@ -38,6 +39,7 @@ struct PartitionMove {
         let moved = try await streams.coordinator.endMove(in: topic.name, revision: topic.revision, after: arrival)
         try await target.adopt([moved], asShard: move.target)
         try await source.adopt([moved], asShard: home)
+        return move.index
     }
 
     private func copy(_ moving: PartitionTarget, from source: StreamShard.Handle, to target: StreamShard.Handle)
