@@ -3,6 +3,9 @@ import LockstepShards
 import LockstepTesting
 import Testing
 
+@testable import Lockstep
+@testable import LockstepEngine
+
 @Replicated(key: String.self)
 distributed actor Jar {
     typealias Change = Int
@@ -16,6 +19,8 @@ distributed actor Jar {
     }
 
     distributed func register(at pantry: Pantry.Handle) { call(pantry).keep(handle) }
+
+    distributed func visitor() -> SessionKey? { context.client }
 
     @Query distributed func total() -> Int { coins }
 }
@@ -36,16 +41,47 @@ distributed actor Pantry {
 
     distributed func fillLast() { if let last { call(last).add(10) } }
 
-    distributed func fill(_ key: String, isHurried: Bool) throws {
-        last = jars[key]
-        call(isHurried ? jars[key].within(.seconds(1)) : jars[key]).add(1)
-    }
+    distributed func keepHurried(_ key: String) { last = jars[key].within(.seconds(1)) }
+
+    distributed func visitor() -> SessionKey? { context.client }
+
+    /// This property must not keep the handle from describing itself.
+    distributed var description: String { "a pantry" }
 
     @Query distributed func lastJar() -> Jar.KeyHandle? { last }
     @Query distributed func allJars() -> Jar.Sharded { jars }
     @Query distributed func count() -> Int { kept.count }
     @Query distributed func itself() -> Pantry.Handle { handle }
     @Query distributed func neighbor(_ name: GroupID) -> Pantry.Handle { Handle(named: name) }
+}
+
+/// A key whose spelling does not matter.
+struct MailAddress: ShardKey {
+    let text: String
+
+    var keyBytes: [UInt8] { Array(text.lowercased().utf8) }
+
+    static func == (one: Self, other: Self) -> Bool { one.keyBytes == other.keyBytes }
+
+    func hash(into hasher: inout Hasher) { hasher.combine(keyBytes) }
+}
+
+@Replicated(key: MailAddress.self)
+distributed actor AlarmClock {
+    typealias Change = Int
+
+    private var rings = 0
+
+    distributed func arm() { timer("ring", after: .seconds(3600)).ring() }
+    distributed func disarm() { cancelTimer("ring") }
+    distributed func drop() { delete() }
+
+    distributed func ring() {
+        rings += 1
+        publish(rings)
+    }
+
+    @Query distributed func ringCount() -> Int { rings }
 }
 
 @Suite("A handle as a value", .timeLimit(.minutes(2)))
@@ -80,7 +116,8 @@ struct ActorHandleTests {
             guard case .change(1, _)? = try await news.next() else { throw CancellationError() }
 
             let jar = try #require(try await received.lastJar())
-            #expect(jar == jars["tips"] && jar.actorKey == "tips" && received == pantry)
+            #expect(jar == jars["tips"] && jar.key == "tips" && received == pantry)
+            #expect("\(jar) \(received) \(jars)" == #"jars["tips"] pantry jars"#)
             let (total, totals) = try await jar.watch { try await $0.total() }
             #expect(try await jar.within(.seconds(30)).pipeline.add(1).value == total + 1)
             try await jars.shards.resize(to: 3)
@@ -127,6 +164,33 @@ struct ActorHandleTests {
         #expect(Set(describer.references.map { "\($0)" }) == ["Jar", "Pantry"])
     }
 
+    @Test("The key type of a handle is part of a schema")
+    func keyType() {
+        let describer = TypeDescriber()
+        let name = describer.describe(Jar.KeyHandle.self)
+        guard case .fields(let fields, _)? = describer.shapes[name] else {
+            Issue.record("a handle must have fields")
+            return
+        }
+        #expect(fields.last?.type == "String")
+    }
+
+    @Test("Equal keys with different encodings name one actor, with the same timers and changes")
+    func equalKeys() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            let clocks = try await cluster.host("clocks", shards: 2) { AlarmClock(actorSystem: $0) }["a"]
+            func clock(_ text: String) -> AlarmClock.KeyHandle { clocks[MailAddress(text: text)] }
+            #expect(Set([clock("Ann"), clock("ann")]).count == 1)
+            var changes = try await clock("DI").changes.makeAsyncIterator()
+            for name in ["Bob", "Cy", "Di", "di"] { try await clock(name).arm() }
+            try await clock("bob").disarm()
+            try await clock("cy").drop()
+            try await cluster.advanceClock(by: .seconds(3600))
+            for (name, count) in ["bob": 0, "cy": 0, "di": 1] { #expect(try await clock(name).ringCount() == count) }
+            guard case .change(1, _)? = try await changes.next() else { throw CancellationError() }
+        }
+    }
+
     @Test("A task cannot call a handle that was made from a name")
     func unbound() async throws {
         #expect(await code { _ = try await Jar.Sharded(named: "jars")["tips"].add(1) } == .notMember)
@@ -148,15 +212,48 @@ struct ActorHandleTests {
         }
     }
 
-    @Test("An update that leaves a call with a time limit fails, and changes nothing")
+    @Test(
+        "A replica that has a handle from a snapshot calls it as the replica does that has stored it with a time limit")
     func timeLimit() async throws {
+        try await withTestCluster(of: 3) { cluster in
+            let jars = try await cluster.host("jars", shards: 1) { Jar(actorSystem: $0) }
+            let pantry = try await cluster.host("pantry") { Pantry(actorSystem: $0) }
+            try await pantry["a"].keepHurried("tips")
+            try await cluster.crash(["c"])
+            try await cluster.start(["c"])
+            for name in ["a", "c"] { try await pantry[name].fillLast() }
+            try await jars["b"]["tips"].wait { try await $0.total() == 20 }
+        }
+    }
+
+    @Test(
+        "An actor sees one client behind the handle that the client has opened, and behind those that it has received")
+    func oneIdentity() async throws {
         try await withTestCluster(of: 1) { cluster in
-            let jars = try await hostJars(on: cluster["a"])
-            let pantry = try await hostPantry(on: cluster["a"])
-            #expect(await code { try await pantry.fill("tips", isHurried: true) } == .unsupported)
-            #expect(try await pantry.lastJar() == nil)
-            try await pantry.fill("tips", isHurried: false)
-            try await jars["tips"].wait { try await $0.total() == 1 }
+            _ = try await (hostJars(on: cluster["a"]), hostPantry(on: cluster["a"]))
+            let client = try await cluster["a"].connectClient()
+            let pantry = try await client.group(Pantry.self, "pantry")
+            let jars = try await client.shards(Jar.self, "jars")
+            #expect(try await pantry.itself().visitor() == pantry.visitor())
+            #expect(try await pantry.allJars()["tips"].visitor() == jars["tips"].visitor())
+        }
+    }
+
+    @Test("A received handle fails as the hosted handle does while its node joins again")
+    func rejoining() async throws {
+        try await withTestCluster(of: 3) { cluster in
+            let pantry = try await cluster.host("pantry") { Pantry(actorSystem: $0) }["c"]
+            let decoder = JSONDecoder()
+            decoder.userInfo[.actorSystemKey] = try cluster["c"].actorSystem
+            let text = try JSONEncoder().encode(pantry)
+            let former = pantry.group.incarnation
+            try await cluster["c"].membership.depart(because: .excluded(view: 0))
+            while pantry.group.incarnation == former {
+                // The handle looks for its group without a call.
+                let group = try decoder.decode(Pantry.Handle.self, from: text).group
+                do throws(LockstepError) { _ = try group.channel } catch { try #require(error.code == .excluded) }
+                await Task.yield()
+            }
         }
     }
 

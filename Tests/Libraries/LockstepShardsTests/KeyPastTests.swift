@@ -1,6 +1,7 @@
-import LockstepShards
 import LockstepTesting
 import Testing
+
+@testable import LockstepShards
 
 @Replicated(key: Int.self)
 distributed actor Vault {
@@ -47,6 +48,33 @@ struct KeyPastTests {
                 }
                 #expect(try await vaults[11].at(time: times[10]).amount() == 0)
             }
+        }
+    }
+
+    @Test("An actor's past outlasts the log of a shard that a later resize has added")
+    func laterShard() async throws {
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            let vaults = try await cluster["a"].host("vaults", shards: 1, options: Self.durable) {
+                Vault(actorSystem: $0)
+            }
+            var times: [Timestamp] = []
+            for key in 0..<6 { times.append(try await vaults[key].put(1)) }
+            try await vaults.shards.resize(to: 2)
+            let added = try await vaults.shards.shard(1)
+            while await hasLog(added, at: times[5]) {
+                for key in 0..<6 { _ = try await vaults[key].put(1) }
+                try await added.group.takeSnapshot()
+            }
+            for (key, time) in times.enumerated() { #expect(try await vaults[key].at(time: time).amount() == 1) }
+        }
+    }
+
+    private func hasLog(_ shard: Vault.Handle, at time: Timestamp) async -> Bool {
+        do {
+            let _: [TicketOutcome] = try await shard.at(time: time).group.ask(.outcomes, [Int64]())
+            return true
+        } catch {
+            return (error as? LockstepError)?.code != .historyUnavailable
         }
     }
 

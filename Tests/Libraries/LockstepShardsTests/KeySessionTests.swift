@@ -29,6 +29,28 @@ distributed actor Berth: ClientAware {
     @Query distributed func endCount() -> Int { ends }
 }
 
+private enum Unaware {
+    @Replicated(key: Int.self)
+    distributed actor Booth {
+        private var visits = 0
+
+        distributed func visit() { visits += 1 }
+    }
+}
+
+private enum Aware {
+    @Replicated(key: Int.self, level: 2)
+    distributed actor Booth: ClientAware {
+        private var visits = 0
+        @Since(2) private var ends = 0
+
+        distributed func visit() { visits += 1 }
+        @Since(2) @Query distributed func endCount() -> Int { ends }
+
+        func sessionEnded(_ session: SessionKey) { ends += 1 }
+    }
+}
+
 @Suite("The ends of sessions at actors by key", .timeLimit(.minutes(2)))
 struct KeySessionTests {
     private func host(on node: Node) async throws -> Berth.Sharded {
@@ -86,6 +108,29 @@ struct KeySessionTests {
             try await expectOneEnd(of: 0..<1, in: own)
             try await cluster.advanceClock(by: .zero)
             #expect(try await own.count == 1)
+        }
+    }
+
+    @Test("A release that adds `ClientAware` keeps the replicas equal")
+    func upgrade() async throws {
+        try await withTestCluster(of: 3) { cluster in
+            let old = try await cluster.host("booths", shards: 1) { Unaware.Booth(actorSystem: $0) }
+            var clients: [(Client, Unaware.Booth.Sharded)] = []
+            let new = try await cluster.upgrade(old) {
+                Aware.Booth(actorSystem: $0)
+            } afterEach: { name, booths in
+                guard name == "a" else { return }
+                let client = try await cluster["c"].connectClient { $0.sessionTimeout = .seconds(60) }
+                let called = try await client.shards(Unaware.Booth.self, "booths")
+                try await booths[name].shards.groups.withControl(within: .max) {
+                    try await $0.map.beginListingClients()
+                }
+                _ = try await booths[name].shards.verify()
+                try await called[1].visit()
+                clients.append((client, called))
+            }
+            for (client, _) in clients { await client.close() }
+            for name in cluster.names { try await new[name][1].wait { try await $0.endCount() == 1 } }
         }
     }
 

@@ -94,8 +94,9 @@ extension Node {
             { References.Tally(actorSystem: $0) })
     }
 
-    func connectClient() async throws -> Client {
+    func connectClient(_ configure: (inout ClientConfiguration) -> Void = { _ in }) async throws -> Client {
         var client = ClientConfiguration(cluster: configuration.cluster)
+        configure(&client)
         client.key = configuration.key
         client.seeds = configuration.seeds
         client.security = .plaintext

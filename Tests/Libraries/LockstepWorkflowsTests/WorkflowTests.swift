@@ -219,6 +219,43 @@ struct WorkflowTests {
         }
     }
 
+    @Test("A workflow whose handle names no hosted actors says so, and can be cancelled")
+    func unhostedHandle() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            let diary = try await cluster["a"].host("diary") { Diary(actorSystem: $0) }
+            let workflows = try await cluster["a"].host(Workflow<Seats.KeyHandle, Void>("visits")) { seats, steps in
+                steps.addUndo { try await diary.note("undone") }
+                try await seats.release(steps.id)
+            }
+            try await workflows["x"].start(Seats.Sharded(named: "typo")["a"])
+            try await workflows["x"].status { $0.problem?.contains("does not host \"typo\"") == true }
+            try await workflows["x"].cancel()
+            await #expect(throws: WorkflowError.cancelled) { try await workflows["x"].result() }
+            #expect(try await diary.all() == ["undone"])
+        }
+    }
+
+    @Test("A workflow that an earlier release has paused at a patch continues automatically in the later release")
+    func pausedByEarlierRelease() async throws {
+        let releases = Outside()
+        try await withTravel { _, steps, _, diary in
+            // The second run is that of a member without the patch.
+            if releases.entries.count != 1, try await steps.patched("note") { try await diary.note("patched") }
+            try await steps.sleep(for: .seconds(3600))
+            return "done"
+        } test: { travel, cluster throws in
+            let workflow = travel.workflows["x"]
+            try await workflow.start(0)
+            try await workflow.status { $0.step == "sleep" }
+            releases.add("earlier")
+            try await cluster.advanceClock(by: .seconds(3600))
+            #expect(try await workflow.status { $0.phase == .paused }.problem?.contains("automatically") == true)
+            releases.add("later")
+            try await cluster.advanceClock(by: .seconds(30))
+            #expect(try await workflow.result() == "done")
+        }
+    }
+
     @Test("A cancellation just before a patch is replayed alike")
     func cancelsBeforePatch() async throws {
         try await withTravel { _, steps, _, diary in

@@ -21,7 +21,11 @@ extension Client {
     public func group<Replica: ReplicatedActor>(
         _ type: Replica.Type, _ group: GroupID, through policy: MemberPolicy = .first
     ) async throws -> Replica.Handle {
-        Replica.Handle(try await open(group, Replica.cachedSchema, through: policy, renews: true))
+        try group.check()
+        let channel = channel(to: group, of: type, Replica.cachedSchema, through: policy, renews: true)
+        try await channel.open()
+        share(channel, to: group, of: type)
+        return Replica.Handle(Group(channel))
     }
 
     /// Returns a handle whose calls throw `sessionExpired` after its one session has ended, for a service that keeps state with that session.

@@ -128,7 +128,7 @@ final class ClientChannel: ClientCalling {
         } catch let error as LockstepError where error.mayHaveRun || error.code == .timedOut {
             throw LockstepError(
                 .notExecuted,
-                "The call was not sent, because the client's session with \"\(group)\" has ended, and no member has opened another session in time. Try again.",
+                "The call was not sent, because no member has opened a session with \"\(group)\" in time. Check that the members run and host that name, and try again.",
                 cause: error)
         }
     }

@@ -7,6 +7,12 @@ final class ClientReferences: ReferenceDirectory {
         let type: ObjectIdentifier
     }
 
+    typealias Connection = any AnyObject & Sendable
+
+    private struct WeakConnection {
+        weak var value: Connection?
+    }
+
     private enum Entry {
         case opening(Task<any ReferenceRoute, any Error>)
         case open(any ReferenceRoute)
@@ -14,8 +20,10 @@ final class ClientReferences: ReferenceDirectory {
 
     private let core: ClientCore
     private let entries = Mutex<[Target: Entry]>([:])
-    /// The connections of handles, by the actor's name and type.
-    private let connections = Mutex<[GroupID: [ObjectIdentifier: any ReferenceRoute]]>([:])
+    /// The connections that this directory has made for decoded handles, by the actor's name and type.
+    private let connections = Mutex<[GroupID: [ObjectIdentifier: Connection]]>([:])
+    /// The connections of the program's own handles. Decoded handles prefer them, so that an actor sees one client.
+    private let shared = Mutex<[Target: WeakConnection]>([:])
 
     init(_ core: ClientCore) {
         self.core = core
@@ -39,17 +47,27 @@ final class ClientReferences: ReferenceDirectory {
         return Group(channel)
     }
 
-    func shards(_ name: GroupID, of type: (some ReplicatedActor).Type) throws(LockstepError) -> any ReferenceRoute {
+    func shards(_ name: GroupID, of type: (some ReplicatedActor).Type) throws(LockstepError) -> Connection {
         guard let opener = client as Any as? any ShardOpening else {
             preconditionFailure("a program with the handles of shards must have their module")
         }
-        return try connection(to: name, of: type) { opener.route(to: name, of: type) }
+        return try connection(to: name, of: type) { opener.connection(to: name, of: type) }
     }
 
-    private func connection(to name: GroupID, of type: Any.Type, make: () -> any ReferenceRoute) throws(LockstepError)
-        -> any ReferenceRoute
+    /// Lets decoded handles use the connection of a handle that the program has opened, while that connection lives.
+    func share(_ connection: Connection, to name: GroupID, of type: Any.Type) {
+        shared.withLock { shared in
+            shared = shared.filter { $0.value.value != nil }
+            shared[Target(group: name, type: ObjectIdentifier(type))] = WeakConnection(value: connection)
+        }
+    }
+
+    private func connection(to name: GroupID, of type: Any.Type, make: () -> Connection) throws(LockstepError)
+        -> Connection
     {
         try name.check()
+        let own = shared.withLock { $0[Target(group: name, type: ObjectIdentifier(type))]?.value }
+        if let own, (own as? ClientChannel)?.isDeleted != true { return own }
         let known = connections.withLock { connections in
             // A group that was deleted may have been hosted again.
             let isDeleted = connections[name]?.values.contains { ($0 as? ClientChannel)?.isDeleted == true }
@@ -151,8 +169,15 @@ final class ClientReferences: ReferenceDirectory {
 package protocol ShardOpening: Sendable {
     func route(to name: GroupID, _ schema: ActorSchema, keepingSessions: Bool) async throws -> any ReferenceRoute
 
-    /// Returns the shards for the handles of a type. Their first call opens the sessions.
-    func route(to name: GroupID, of type: (some ReplicatedActor).Type) -> any ReferenceRoute
+    /// Returns the connection for the decoded handles of a type. Their first call opens the sessions.
+    func connection(to name: GroupID, of type: (some ReplicatedActor).Type) -> any AnyObject & Sendable
+}
+
+extension Client {
+    /// Lets the handles that this client decodes use the connection of a handle that the program has opened.
+    package func share(_ connection: any AnyObject & Sendable, to name: GroupID, of type: Any.Type) {
+        (actorSystem.directory() as? ClientReferences)?.share(connection, to: name, of: type)
+    }
 }
 
 extension ClientChannel: ReferenceRoute {

@@ -1,31 +1,47 @@
-/// A handle, as encodings and schemas see it: only its ``ActorID`` is stored, compared and hashed.
+/// A handle, as encodings and schemas see it. Only the name and the key of its actor are stored, compared and hashed.
 @_documentation(visibility: internal)
-public protocol ActorNaming: Codable, Hashable, Sendable {
+public protocol ActorNaming: Codable, Hashable, Sendable, CustomStringConvertible {
+    /// The stored form: an ``ActorID`` without a key, or a ``KeyedName``.
+    associatedtype ActorName: Codable, Hashable, CustomStringConvertible
+
     /// The type of the named actor.
     static var namedType: Any.Type { get }
 
-    /// The type of the actor's key; nil for a handle without a key.
-    static var keyType: Any.Type? { get }
-
     /// The name under which the actor is hosted, and its key if it has one.
-    var actorID: ActorID { get }
+    var actorName: ActorName { get }
 }
 
 extension ActorNaming {
-    /// Nil, because only the handle of an actor by key has a key.
-    public static var keyType: Any.Type? { nil }
+    static var storedType: Any.Type { ActorName.self }
 
     /// Encodes the actor's name and key. The handle's time limit and consistency are not encoded.
     public func encode(to encoder: any Encoder) throws {
-        let id = actorID
-        try id.checkKey()
+        ReferenceScope.current?.noteReference()
         var container = encoder.singleValueContainer()
-        try container.encode(id)
+        try container.encode(actorName)
     }
 
     /// Returns true if two handles name the same actor.
-    public static func == (one: Self, other: Self) -> Bool { one.actorID == other.actorID }
+    public static func == (one: Self, other: Self) -> Bool { one.actorName == other.actorName }
 
     /// Hashes the actor's name and key.
-    public func hash(into hasher: inout Hasher) { hasher.combine(actorID) }
+    public func hash(into hasher: inout Hasher) { hasher.combine(actorName) }
+
+    /// The actor's name and key, such as `accounts["ann"]`.
+    public var description: String { actorName.description }
+}
+
+/// The stored form of the handle of an actor by key. The key keeps its type, so that releases can compare it.
+@_documentation(visibility: internal)
+public struct KeyedName<Key: Codable & Hashable>: Codable, Hashable, CustomStringConvertible {
+    package let group: GroupID
+    package let key: Key
+
+    package init(group: GroupID, key: Key) {
+        self.group = group
+        self.key = key
+    }
+
+    /// The name and the key, such as `accounts["ann"]`.
+    public var description: String { "\(group)[\(String(reflecting: key))]" }
 }

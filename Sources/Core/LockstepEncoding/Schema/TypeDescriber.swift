@@ -28,7 +28,7 @@ package final class TypeDescriber {
     package func describe(_ type: Any.Type) -> String {
         // Both have one encoding, so a release may replace one by the other.
         if type == Blob.self { return describe([UInt8].self) }
-        if noteReference(type) { return describeID(withKey: (type as? any ActorNaming.Type)?.keyType) }
+        if noteReference(type) { return describe((type as? any ActorNaming.Type)?.storedType ?? ActorID.self) }
         let id = ObjectIdentifier(type)
         if let known = names[id] { return known }
         visited.append(type)
@@ -76,17 +76,6 @@ package final class TypeDescriber {
         guard (actor as? any DistributedActor.Type)?.referenceSystem != nil else { return false }
         if !references.contains(where: { $0 == actor }) { references.append(actor) }
         return true
-    }
-
-    /// Describes the ID that a handle or a reference encodes. An ID with a key has a name of its own, because its sample needs such a key.
-    private func describeID(withKey type: Any.Type?) -> String {
-        let id = describe(ActorID.self)
-        guard let type else { return id }
-        let key = describe(type)
-        let name = "\(id)<\(key)>"
-        let sample = samples[key].map { ActorID(group: GroupID(""), key: ActorID.Key(bytes: $0, position: 0)) }
-        note(.single(id), sample.flatMap(Self.encoded), of: name)
-        return name
     }
 
     private static func caseNames<T: RawRepresentable>(of type: T.Type) -> [String]? {

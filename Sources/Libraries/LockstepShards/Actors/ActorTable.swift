@@ -81,7 +81,6 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
     /// The instances for `withActor`.
     @usableFromInline var spares: [Actor] = []
     @usableFromInline private(set) weak var shard: Shard?
-    @usableFromInline let isClientAware = Actor.self is any ClientAware.Type
 
     /// Creates a table without actors.
     public init() {}
@@ -129,7 +128,7 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
         do {
             value = try shard.scope.run(keys, method)
             if let failure = actor.actorSystem.takeLeaveFailure() { throw failure }
-            if !isQuery, isClientAware {
+            if !isQuery, shard.listsClients {
                 try storeAwaitingClient(from: actor)
             } else if !isQuery {
                 try store(activations[0], from: actor)
@@ -148,6 +147,14 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
         return value
     }
 
+    /// Returns the encoding by which an actor's timers name its key. Equal keys may have different encodings, and all timers of the actor must use the same.
+    private func encodedKey(of activation: Activation) throws -> [UInt8] {
+        guard !Actor.Key.hasOneEncoding, let shard else { return try WireWriter.bytes(of: activation.key) }
+        let timers = shard.work.timers.table.items(of: activation.digest...activation.digest)
+        let key = timers.lazy.compactMap { $0.value.actorKey(as: Actor.Key.self) }.first { $0 == activation.key }
+        return try WireWriter.bytes(of: key ?? activation.key)
+    }
+
     /// Stores the called actor, and lets each stored actor of the running update hear of the end of the update's client.
     @usableFromInline
     func storeAwaitingClient(from actor: isolated Actor) throws {
@@ -156,7 +163,7 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
         let shard = Actor.Sharded.shardOf(actor)
         // Nothing may throw once the actor is stored.
         let timers = try (activations + undoLog.map(\.activation)).compactMap { activation in
-            let end = SessionEnd(actorKey: try WireWriter.bytes(of: activation.key), client: client)
+            let end = SessionEnd(actorKey: try encodedKey(of: activation), client: client)
             return try shard.newTimer(for: end, of: activation.digest, in: system).map { (activation, $0) }
         }
         try store(activations[0], from: actor)
@@ -314,7 +321,7 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
 
 extension ActorTable: RunningActors {
     var runningOwner: WorkOwners? {
-        get throws { try running.map { WorkOwners(keys: [$0.digest], actorKey: try WireWriter.bytes(of: $0.key)) } }
+        get throws { try running.map { WorkOwners(keys: [$0.digest], actorKey: try encodedKey(of: $0)) } }
     }
 
     var runningKey: UInt64? { running?.digest }

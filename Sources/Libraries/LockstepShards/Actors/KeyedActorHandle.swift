@@ -6,7 +6,8 @@ public protocol KeyedActorHandle: ActorHandle where Replica: KeyedActor {
     /// The shards that are called.
     var shards: Shards<Replica> { get }
 
-    /// The key of the actor that is called.
+    /// The ``key``, under a name that no method of the actor hides.
+    @_documentation(visibility: internal)
     var actorKey: Replica.Key { get }
 
     /// Makes the handle of one key.
@@ -17,22 +18,19 @@ public protocol KeyedActorHandle: ActorHandle where Replica: KeyedActor {
 extension KeyedActorHandle {
     /// Decodes a handle, which belongs to the node or the client that decodes it.
     public init(from decoder: any Decoder) throws {
-        let id = try decoder.singleValueContainer().decode(ActorID.self)
-        guard let key = id.key else { throw decoder.refusal(of: id, as: Self.self) }
-        self.init(
-            shards: Shards(named: id.group, in: decoder.actorSystem), actorKey: try WireReader.value(in: key.bytes))
+        let name = try decoder.singleValueContainer().decode(KeyedName<Replica.Key>.self)
+        self.init(shards: Shards(named: name.group, in: decoder.actorSystem), actorKey: name.key)
     }
 
-    /// The type of the actor's key.
+    /// The key of the actor.
+    public var key: Replica.Key { actorKey }
+
+    /// The name and the key, as they are stored.
     @_documentation(visibility: internal)
-    public static var keyType: Any.Type? { Replica.Key.self }
+    public var actorName: KeyedName<Replica.Key> { KeyedName(group: shards.id, key: actorKey) }
 
     /// The name under which the actors are hosted, and the key.
     public var actorID: ActorID { ActorID(shards.id, key: actorKey) }
-
-    /// True if `within` has given this handle a time limit.
-    @_documentation(visibility: internal)
-    public var hasTimeLimit: Bool { shards.timeLimit != nil }
 
     /// Returns a handle whose calls have a time limit, in place of the `callTimeout` of the node or the client.
     public func within(_ timeout: Duration) -> Self { Self(shards: shards.within(timeout), actorKey: actorKey) }
@@ -90,6 +88,7 @@ extension KeyedActorHandle {
         timeout: Duration? = nil, for value: nonisolated(nonsending) (Self) async throws -> Value?
     ) async throws -> Value {
         let shards = shards
+        try shards.checkPresent()
         let wait = QueryWait(of: shards.id, key: try actorKey.digest, hasLeft: { shards.hasLeft }) {
             query, mode, timeout in
             let call = try ShardMethod.snapshot.call(KeySnapshotQuery(call: query.call, owner: nil))

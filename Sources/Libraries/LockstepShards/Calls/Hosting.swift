@@ -173,7 +173,10 @@ extension Client {
     ///   the calls throw `schemaMismatch`.
     public func shards<Replica: ReplicatedActor>(_ type: Replica.Type, _ name: GroupID) async throws -> Replica.Sharded
     where Replica.Sharded: ShardedHandle<Replica> {
-        Replica.Sharded(try await open(name, Replica.cachedSchema, keepingSessions: type is any ClientAware.Type))
+        let shards: Shards<Replica> = try await open(
+            name, Replica.cachedSchema, keepingSessions: type is any ClientAware.Type)
+        share(try shards.connection, to: name, of: type)
+        return Replica.Sharded(shards)
     }
 
     /// Returns the shards of an actor that this program knows only by its schema. The sessions with the shards stay open.
@@ -186,17 +189,18 @@ extension Client {
     private func open<Replica>(
         _ name: GroupID, _ schema: ActorSchema, keepingSessions: Bool
     ) async throws -> Shards<Replica> {
-        shards(behind: try await group(ShardMap.self, name), schema, keepingSessions: keepingSessions)
+        let map = ShardMap.Handle(try await open(name, ShardMap.cachedSchema, through: .first, renews: true))
+        return Shards(name, connection(behind: map, schema, keepingSessions: keepingSessions))
     }
 
-    private func shards<Replica>(behind map: ShardMap.Handle, _ schema: ActorSchema, keepingSessions: Bool)
-        -> Shards<Replica>
+    private func connection<Replica>(behind map: ShardMap.Handle, _ schema: ActorSchema, keepingSessions: Bool)
+        -> Shards<Replica>.Connection
     {
         let name = map.group.id
         let unlisted = SessionKey(opened: ClientRoster.unlisted, nonce: randomNumber())
         let groups = ShardGroups<Replica>(map: map) { shard in
             // Each new session asks again, because a restored map may not know this client, and would never report its end.
-            let identity = try await map.reading(.local).listsClients() ? try await map.enroll() : unlisted
+            let identity = try await map.identity() ?? unlisted
             return try await self.open(
                 name.shard(shard), schema, through: .key(name.shard(shard).name), renews: false, as: identity)
         }
@@ -205,7 +209,7 @@ extension Client {
                 repeat { try await sleep(for: ShardDefaults.idleSessionTime) } while groups?.closeUnused() != nil
             }
         }
-        return Shards(name, groups, timeout: configuration.callTimeout)
+        return Shards.Connection(groups, timeout: configuration.callTimeout)
     }
 }
 
@@ -216,10 +220,26 @@ extension Client: ShardOpening {
         ShardRoute<DynamicActor>(try await open(name, schema, keepingSessions: keepingSessions), schema)
     }
 
-    package func route<Replica: ReplicatedActor>(to name: GroupID, of type: Replica.Type) -> any ReferenceRoute {
+    package func connection<Replica: ReplicatedActor>(to name: GroupID, of type: Replica.Type) -> any AnyObject
+        & Sendable
+    {
         let map = ShardMap.Handle(Group(named: name, in: actorSystem))
-        let schema = Replica.cachedSchema
-        return ShardRoute<Replica>(shards(behind: map, schema, keepingSessions: type is any ClientAware.Type), schema)
+        return connection(behind: map, Replica.cachedSchema, keepingSessions: type is any ClientAware.Type)
+            as Shards<Replica>.Connection
+    }
+}
+
+extension ShardMap.Handle {
+    /// Returns the identity of this client in the shards; nil unless the map lists its clients.
+    fileprivate func identity() async throws -> SessionKey? {
+        do {
+            return try await reading(.local).listsClients() ? try await enroll() : nil
+        } catch let error as LockstepError where error.mayHaveRun {
+            throw LockstepError(
+                .notExecuted,
+                "The call was not sent, because no member of \"\(group.id)\" has answered in time. Try again.",
+                cause: error)
+        }
     }
 }
 
@@ -294,7 +314,7 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
         }
         let groups = ShardGroups<Replica>(map: map, open)
         try await groups.open(first: existing() ?? count)
-        let shards = Shards(name, groups, timeout: map.group.usualTimeout, injectedBug: tuning.injectedBug)
+        let shards = Shards(name, Connection(groups, timeout: map.group.usualTimeout, injectedBug: tuning.injectedBug))
         let route = ShardRoute(shards, Replica.cachedSchema)
         map.group.nodeReferences?.add(route, named: name)
         Task.detached {

@@ -24,7 +24,6 @@ extension ReplicatedActor {
     public func call<Target: ShardedHandle>(_ target: Target) -> Target.Replica.Deferred {
         Target.Replica.Deferred(
             Outlet(
-                actorSystem, to: target.actorID, of: Target.Replica.self, inShards: true,
-                hasTimeLimit: target.shards.timeLimit != nil))
+                actorSystem, to: ActorID(target.shards.id), of: Target.Replica.self, inShards: true))
     }
 }

@@ -5,17 +5,17 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     private let binding: Binding
     var consistency = Consistency.leased
     /// The time limit of a call, in nanoseconds; nil for the `callTimeout` of the node or the client.
-    private(set) var timeLimit: Int64?
+    private var timeLimit: Int64?
     /// The time as of which queries are answered; nil for the present.
     private var pastTime: Timestamp?
 
     /// The parts that all handles of one `host` or of one client share.
-    private final class Connection: Sendable {
+    final class Connection: Sendable {
         let groups: ShardGroups<Replica>
         let router: ShardRouter
         let usualTimeout: Int64
 
-        init(_ groups: ShardGroups<Replica>, timeout: Duration, injectedBug: ShardBug?) {
+        init(_ groups: ShardGroups<Replica>, timeout: Duration, injectedBug: ShardBug? = nil) {
             self.groups = groups
             router = ShardRouter(groups, injectedBug: injectedBug)
             usualTimeout = timeout.nanoseconds
@@ -28,9 +28,9 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         case named(LateBinding<Connection>)
     }
 
-    init(_ id: GroupID, _ groups: ShardGroups<Replica>, timeout: Duration, injectedBug: ShardBug? = nil) {
+    init(_ id: GroupID, _ connection: Connection) {
         self.id = id
-        binding = .connected(Connection(groups, timeout: timeout, injectedBug: injectedBug))
+        binding = .connected(connection)
     }
 
     /// Names shards that the node or the client of an actor system finds at the first call.
@@ -38,7 +38,10 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         id = name
         binding = .named(
             LateBinding(name, in: system) { directory throws(LockstepError) in
-                guard let route = try directory.shards(name, of: Replica.self) as? ShardRoute<Replica> else {
+                // A client keeps connections, and a node keeps the routes of the actors that it hosts.
+                let found = try directory.shards(name, of: Replica.self)
+                if let connection = found as? Connection { return connection }
+                guard let route = found as? ShardRoute<Replica> else {
                     throw LockstepError(
                         .schemaMismatch,
                         "\"\(name)\" does not have the shards of \(Replica.self). Check the handle's name and type.")
@@ -47,7 +50,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
             })
     }
 
-    private var connection: Connection {
+    var connection: Connection {
         get throws(LockstepError) {
             switch binding {
             case .connected(let connection): connection
@@ -342,6 +345,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     ) async throws -> Result {
         var shard = try await router.owner(of: slot, by: deadline)
         var asked: Set<Int> = []
+        var lackOfHistory: LockstepError?
         while asked.insert(shard).inserted {
             do {
                 return try await groups.withGroup(shard, by: deadline) {
@@ -353,8 +357,13 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
                     if case .moved(let owner) = redirection, (0..<ShardMap.shardsMax).contains(owner) { owner } else {
                         0
                     }
+            } catch let error as LockstepError where error.code == .historyUnavailable {
+                // Another shard may have had the slot then.
+                lackOfHistory = error
+                shard = 0
             }
         }
+        if let lackOfHistory { throw lackOfHistory }
         throw LockstepError(
             .historyUnavailable,
             "At the time \(time), no shard of \"\(id)\" had all keys of the query: they were in several shards, on their way between shards, or not hosted yet. Ask for one key, or for a slightly later time."
@@ -445,7 +454,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     }
 
     private func intercepted(_ keys: NamedKeys, _ call: EncodedCall) throws -> InterceptedCall {
-        try checkPresent()
+        if pastTime != nil, let interceptor = CallInterception.current { throw interceptor.refusal }
         try keys.check()
         var intercepted = InterceptedCall(
             of: id, Replica.cachedSchema, type: Replica.self, call, in: referenceScope)
@@ -515,17 +524,16 @@ extension ShardedHandle {
 
     /// Decodes a handle, which belongs to the node or the client that decodes it.
     public init(from decoder: any Decoder) throws {
-        let id = try decoder.singleValueContainer().decode(ActorID.self)
-        guard id.key == nil else { throw decoder.refusal(of: id, as: Self.self) }
-        self.init(Shards(named: id.group, in: decoder.actorSystem))
+        self.init(Shards(named: try decoder.decodeName(), in: decoder.actorSystem))
     }
 
     /// The type of the actors.
     @_documentation(visibility: internal)
     public static var namedType: Any.Type { Replica.self }
 
-    /// The name under which the actors are hosted.
-    public var actorID: ActorID { ActorID(shards.id) }
+    /// The name under which the actors are hosted, as it is stored.
+    @_documentation(visibility: internal)
+    public var actorName: ActorID { ActorID(shards.id) }
 
     /// Returns a handle whose queries are answered with the given consistency.
     public func reading(_ consistency: Consistency) -> Self { Self(shards.reading(consistency)) }

@@ -13,7 +13,7 @@
 public struct KeyChanges<Replica: ReplicatedActor>: AsyncSequence, Sendable {
     fileprivate let shards: Shards<Replica>
     fileprivate let owner: UInt64
-    fileprivate let encodedKey: [UInt8]
+    fileprivate let key: any ShardKey
     /// The cursor after which the sequence begins.
     public let start: ChangeCursor
 
@@ -38,7 +38,7 @@ public struct KeyChanges<Replica: ReplicatedActor>: AsyncSequence, Sendable {
         public nonisolated(nonsending) mutating func next() async throws -> Publication<Replica.Change>? {
             while true {
                 if let change = fetched.popFirst() {
-                    if let key = change.actorKey, key != source.encodedKey { continue }
+                    if let key = change.actorKey, !source.key.equals(encoded: key) { continue }
                     let cursor = ChangeCursor(ofKey: change.item.number)
                     // A change of another release that this program cannot decode counts as missed.
                     let value = Result<Replica.Change, any Error> {
@@ -97,7 +97,7 @@ extension Shards {
         }
         let start =
             if let cursor { cursor } else { ChangeCursor(ofKey: try await answer(ChangeQuery(owner: owner)).cursor) }
-        return KeyChanges(shards: self, owner: owner, encodedKey: try WireWriter.bytes(of: key), start: start)
+        return KeyChanges(shards: self, owner: owner, key: key, start: start)
     }
 
     nonisolated(nonsending) func answer(_ question: ChangeQuery, mode: QueryMode? = nil) async throws
@@ -113,6 +113,7 @@ extension Shards {
     nonisolated(nonsending) func watch<Value>(
         _ key: some ShardKey, _ body: nonisolated(nonsending) () async throws -> Value
     ) async throws -> (snapshot: Value, changes: KeyChanges<Replica>) {
+        try checkPresent()
         let owner = try key.digest
         let snapshot = SingleQuery.snapshot(of: id, key: owner) { query in
             let call = try ShardMethod.snapshot.call(KeySnapshotQuery(call: query.call, owner: owner))
@@ -120,6 +121,14 @@ extension Shards {
         }
         let (value, cursor) = try await snapshot.run(body)
         return (value, try await changes(of: key, after: cursor))
+    }
+}
+
+extension ShardKey {
+    /// Returns true if some bytes encode an equal key. Equal keys may have different encodings.
+    fileprivate func equals(encoded bytes: [UInt8]) -> Bool {
+        // Bytes that do not decode are another key.
+        (try? WireReader.value(in: bytes)) == self
     }
 }
 

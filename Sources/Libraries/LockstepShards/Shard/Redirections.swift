@@ -40,7 +40,13 @@ struct Redirections {
 extension ShardUpdate {
     /// Returns the outcome of a task's update whose message has run.
     func outcome(of call: CallID) -> CallOutcome {
-        if case .ticket(let ticket) = call.origin { return shard.outcomes[ticket] == nil ? .unknown : .executed }
-        return shard.work.redirections.mayInclude(call) ? .unknown : .executed
+        guard case .ticket(let ticket) = call.origin else {
+            return shard.work.redirections.mayInclude(call) ? .unknown : .executed
+        }
+        return switch shard.outcomes[ticket]?.outcome {
+        case .result?, .threw?: .executed
+        // A shard may have refused the transaction, or has dropped its outcome.
+        case .failed?, .redirected?, nil: .unknown
+        }
     }
 }

@@ -182,7 +182,7 @@ public final class Shard {
             if isQuery { actor.actorSystem.wasContextRead = false }
             let isFree = try mayRun(keys, isQuery: isQuery)
             if !isQuery, mode == .delivery, let generation = actor.actorSystem.generation {
-                try admit(generation, isFree: isFree, call.call, keys, in: actor.actorSystem)
+                try admit(generation, isFree: isFree, call.call, keys)
             }
             if isFree { return true }
             let update = update(of: actor)
@@ -191,20 +191,22 @@ public final class Shard {
         } catch {
             call.fail(error)
         }
+        if !isQuery, mode == .delivery, case .task = actor.actorSystem.origin {
+            let isDirect = actor.actorSystem.generation != nil
+            work.redirections.note(slot: isDirect ? nil : keys.firstSlot, in: actor.actorSystem.context)
+        }
         return false
     }
 
     /// Throws unless a direct call may run now. The caller may have sent later calls, so a refusal must refuse those too.
     private func admit(
-        _ generation: UInt16, isFree: Bool, _ call: @autoclosure () -> EncodedCall, _ keys: NamedKeys,
-        in system: LockstepSystem
+        _ generation: UInt16, isFree: Bool, _ call: @autoclosure () -> EncodedCall, _ keys: NamedKeys
     )
         throws(Redirection)
     {
         let isCurrent = generation == state.generation || tuning.injectedBug == .noGeneration
         if isCurrent, isFree { return }
         state.end(generation)
-        work.redirections.note(slot: nil, in: system.context)
         throw .refused(generation: state.generation, call(), keys: keys.inOrder)
     }
 

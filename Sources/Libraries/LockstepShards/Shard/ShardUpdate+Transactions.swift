@@ -18,7 +18,6 @@ extension ShardUpdate {
             ticket = shard.ticketForGroups(in: system)
         case .task:
             let slot = Slot.of(digest: keys.first ?? 0)
-            if !isQuery { shard.work.redirections.note(slot: slot, in: system.context) }
             if shard.state.epoch > 0, !shard.owns(slot) { return .moved(to: shard.state.pointers[slot]) }
             let queued = shard.state.holds[slot]?.queue.count ?? 0
             guard queued + shard.state.earlyCalls.count < Self.queueMax else {

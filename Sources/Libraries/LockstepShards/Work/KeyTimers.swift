@@ -19,6 +19,25 @@ struct KeyTimer: Codable, Sendable {
     /// True while the timer waits for the end of the client whose number is its ``order``; otherwise nil. Such a timer is never due.
     var waitsForClient: Bool?
 
+    /// The bytes that begin with the encoded key of an actor by key; nil for a timer that brings an outcome again.
+    var keyAndArguments: [UInt8]? {
+        switch ShardMethod(number: call.method) {
+        case nil: call.arguments
+        // The shard has encoded the argument itself.
+        case .endSession: (try? ShardMethod.argument(of: call) as SessionEnd)?.actorKey
+        default: nil
+        }
+    }
+
+    /// Returns the key of the timer's actor; nil if the timer has none.
+    func actorKey<Key: ShardKey>(as type: Key.Type) -> Key? {
+        // A key that this release cannot decode is no key of the running actor.
+        try? keyAndArguments?.withUnsafeBytes { bytes in
+            var reader = WireReader(bytes)
+            return try reader.read(type)
+        }
+    }
+
     /// Returns the timer that follows a run of this timer; nil unless this timer repeats.
     func next(at now: Timestamp) -> KeyTimer? {
         guard let period else { return nil }

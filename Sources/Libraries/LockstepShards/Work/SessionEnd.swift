@@ -9,6 +9,9 @@ struct SessionEnd: Codable, Sendable {
 }
 
 extension Shard {
+    /// True if the shard hears of the ends of clients. This is replicated state, because not every release of the actor may be `ClientAware`.
+    @usableFromInline var listsClients: Bool { state.endedClients != nil }
+
     /// Returns the timer that waits for the end of a client; nil if the actor at a position has that timer already.
     func newTimer(for end: SessionEnd, of owner: UInt64, in system: LockstepSystem) throws -> (
         item: KeyItem, timer: KeyTimer
@@ -20,15 +23,6 @@ extension Shard {
             due: .max, order: end.client.opened, serial: system.reserveEffectID().serial,
             call: try ShardMethod.endSession.call(end), otherKeys: [], waitsForClient: true)
         return (item, timer)
-    }
-}
-
-extension KeyTimer {
-    /// Returns true if this timer belongs to the actor with an encoded key. Two keys may share a position.
-    func belongs(to actorKey: [UInt8]) -> Bool {
-        guard call.method == ShardMethod.endSession.number else { return call.arguments.starts(with: actorKey) }
-        // The shard has encoded the argument itself.
-        return (try? ShardMethod.argument(of: call) as SessionEnd)?.actorKey == actorKey
     }
 }
 

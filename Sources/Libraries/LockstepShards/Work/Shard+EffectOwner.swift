@@ -112,7 +112,7 @@ extension Shard: EffectOwner {
         let owner = actor.keys[0]
         let items =
             work.timers.table.items(of: owner...owner).map(\.key) + staged.timers.keys.filter { $0.owner == owner }
-        for item in items { cancelTimer(item) { $0.belongs(to: actor.actorKey ?? []) } }
+        for item in items { cancelTimer(item) { $0.keyAndArguments?.starts(with: actor.actorKey ?? []) == true } }
     }
 
     package func settlement(of id: EffectID, with outcome: EncodedOutcome) -> EncodedCall? {

@@ -22,7 +22,7 @@ public struct WorkflowStatus: Codable, Sendable, Equatable {
     public let start: Date
     /// The number of steps that have ended.
     public let stepCount: Int
-    /// The step for which the workflow waits, such as `signal "approval"`; nil while the workflow's own code runs.
+    /// The step for which the workflow waits, such as `signal "approval"`; nil while the workflow's own code runs, which includes the first attempt of a `perform`.
     public let step: String?
     /// The reason for a pause or a failure, or the last error of a step that is retried.
     public let problem: String?

@@ -14,6 +14,11 @@ struct StepID: Codable, Sendable, Equatable, CustomStringConvertible {
         self.digest = digest
     }
 
+    /// Creates the marker by which a workflow has taken the path of a patch.
+    init(patch name: String) { self.init("patch \"\(name)\"") }
+
+    var isPatch: Bool { name.hasPrefix("patch \"") }
+
     var description: String { isUndo ? "\(name) (undoing)" : name }
 }
 

@@ -60,6 +60,8 @@ distributed actor WorkflowJournal: ResultAware {
     private static let parentsMax = 1024
     /// The most signals that wait for their workflow.
     private static let signalsMax = 1024
+    /// The time after which a workflow that waits for an upgrade is replayed again.
+    private static let upgradeCheckInterval = Duration.seconds(30)
     /// The size after which a page gets no further record.
     private static let pageBytes = 1 << 18
 
@@ -125,6 +127,7 @@ distributed actor WorkflowJournal: ResultAware {
         guard phase == .paused else { return }
         phase = .running
         pauseReason = nil
+        cancelTimer("upgrade")
         wake()
     }
 
@@ -202,6 +205,13 @@ distributed actor WorkflowJournal: ResultAware {
     distributed func pause(because reason: String, by effect: EffectID, isStuck: Bool) {
         if isStuck { cancel(effect) }
         if effect == runner || isStuck { pause(because: reason) }
+    }
+
+    /// Pauses a workflow for a while, because its member's release lacks a patch that the workflow has taken.
+    distributed func waitForUpgrade(because reason: String, by effect: EffectID) {
+        guard effect == runner else { return }
+        pause(because: reason)
+        timer("upgrade", after: Self.upgradeCheckInterval).resume()
     }
 
     distributed func timeHasCome() {

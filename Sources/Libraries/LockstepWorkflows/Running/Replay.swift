@@ -8,6 +8,8 @@ struct Replay {
         case suspended
         /// The code cannot continue from the journal.
         case paused(reason: String)
+        /// The journal has a patch that the code lacks, so this member probably runs an earlier release.
+        case lacksPatch(reason: String)
         /// The journal could not be reached, so the effect has to run again.
         case failed(any Error)
     }
@@ -102,7 +104,7 @@ struct Replay {
     /// Checks that the code, which has ended, has passed all steps of the journal.
     mutating func finish() {
         guard let step = running ?? expected else { return }
-        halt(.paused(reason: "The code has ended without step \(position + 1) of the journal, \(step). \(Self.advice)"))
+        halt(at: step, because: "The code has ended without step \(position + 1) of the journal, \(step).")
     }
 
     private func refusal(isMarker: Bool) -> (any Error)? {
@@ -119,10 +121,17 @@ struct Replay {
     private mutating func accepts(_ step: StepID, inPlaceOf recorded: StepID) -> Bool {
         guard step != recorded else { return true }
         let other = step.description == recorded.description ? "has another key or other arguments" : "asks for \(step)"
-        halt(
-            .paused(reason: "Step \(position + 1) of the journal is \(recorded), and the code \(other). \(Self.advice)")
-        )
+        halt(at: recorded, because: "Step \(position + 1) of the journal is \(recorded), and the code \(other).")
         return false
+    }
+
+    /// Ends the run, because the code differs from the journal at a step.
+    private mutating func halt(at recorded: StepID, because difference: String) {
+        guard recorded.isPatch else { return halt(.paused(reason: "\(difference) \(Self.advice)")) }
+        halt(
+            .lacksPatch(
+                reason:
+                    "\(difference) The workflow resumes automatically when its member runs a release with that patch."))
     }
 
     private static let advice =

@@ -85,6 +85,7 @@ final class WorkflowRunner: Sendable {
         switch replay.withLock(\.stop) {
         case nil, .suspended: break
         case .paused(let reason): try await journal.pause(because: reason, by: effect, isStuck: false)
+        case .lacksPatch(let reason): try await journal.waitForUpgrade(because: reason, by: effect)
         case .failed(let error): throw error
         }
     }
@@ -125,7 +126,7 @@ final class WorkflowRunner: Sendable {
     /// Returns false if the journal continues here with a step of an earlier release. Otherwise the journal gets a marker.
     func isPatched(_ name: String) async throws -> Bool {
         if let answer = replay.withLock({ $0.patches[name] }) { return answer }
-        let marker = StepID("patch \"\(name)\"")
+        let marker = StepID(patch: name)
         let isPatched = replay.withLock { $0.expected == nil || $0.expected?.name == marker.name }
         if isPatched { _ = try await step(marker, isMarker: true) { _ in .end(.result([])) } }
         replay.withLock { $0.patches[name] = isPatched }
@@ -240,9 +241,14 @@ extension WorkflowRunner: CallInterceptor {
         let outcome = try await CallInterception.run(with: self) {
             try await step(id) { _ in
                 if method.isQuery { return try await .ofAttempt(retrying: Self.isUnanswered, ask) }
-                return .call(
-                    OutgoingCall(group: try await call.receiver(), type: call.schema.type, call: call.call),
-                    keys: call.keys)
+                do {
+                    let outgoing = OutgoingCall(
+                        group: try await call.receiver(), type: call.schema.type, call: call.call)
+                    return .call(outgoing, keys: call.keys)
+                } catch  where Self.isUnanswered(error) {
+                    // The journal then shows the problem, and a cancellation can end the step.
+                    return .retry(error: "\(error)")
+                }
             }
         }
         return try value(of: outcome)
@@ -258,8 +264,9 @@ extension WorkflowRunner: CallInterceptor {
         LockstepError(
             .unsupported,
             """
-            A workflow can record only the awaited updates and queries of its own node's handles and references. Put a pipeline, a batch, a wait, a \
-            page, a lock or a client's call inside `steps.perform`, and await another workflow with `steps.result`.
+            A workflow can record only the awaited updates and present queries of its own node's handles. Put a pipeline, a batch, a wait, a page, a \
+            query of the past, a lock, and the call of a client or of a `ClientAware` actor inside `steps.perform`. Replace a handle that was made \
+            from a name by the handle that `node.host` returns, and await another workflow with `steps.result`.
             """)
     }
 }

@@ -13,9 +13,8 @@ public protocol ActorHandle: ActorNaming {
     /// The type of the actor.
     associatedtype Replica: ReplicatedActor
 
-    /// True if ``within(_:)`` has given this handle a time limit.
-    @_documentation(visibility: internal)
-    var hasTimeLimit: Bool { get }
+    /// The ID with which `resolve` returns a reference to the actor.
+    var actorID: ActorID { get }
 
     /// Returns a handle whose calls have a time limit, in place of the `callTimeout` of the node or the client.
     ///
@@ -68,17 +67,15 @@ extension ReplicatedHandle {
     ///
     /// A decoder of your own, such as a `JSONDecoder`, needs the `actorSystem` of a node or a client in `userInfo[.actorSystemKey]`.
     public init(from decoder: any Decoder) throws {
-        let id = try decoder.singleValueContainer().decode(ActorID.self)
-        guard id.key == nil else { throw decoder.refusal(of: id, as: Self.self) }
-        self.init(Group(named: id.group, in: decoder.actorSystem))
+        self.init(Group(named: try decoder.decodeName(), in: decoder.actorSystem))
     }
 
     /// The name of the group.
     public var actorID: ActorID { ActorID(group.id) }
 
-    /// True if `within` has given this handle a time limit.
+    /// The name of the group, as it is stored.
     @_documentation(visibility: internal)
-    public var hasTimeLimit: Bool { group.timeout != .max }
+    public var actorName: ActorID { actorID }
 
     /// Returns the outcome of an update of this group: see ``Group/outcome(of:)``.
     public func outcome(of call: CallID) async throws -> CallOutcome { try await group.outcome(of: call) }

@@ -22,6 +22,7 @@ public protocol ClientAware: ReplicatedActor {
     /// nothing that the client has called runs after it.
     ///
     /// Among actors by key, the method runs in each stored actor that the client has updated. `delete()` lets an actor forget its clients.
+    /// An update of keys in several shards may still run afterwards, and the method then runs again.
     func sessionEnded(_ session: SessionKey)
 }
 

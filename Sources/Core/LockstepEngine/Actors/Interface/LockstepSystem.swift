@@ -24,7 +24,7 @@ public final class LockstepSystem: DistributedActorSystem {
     public typealias ResultHandler = LockstepResultHandler
 
     /// Returns the directory through which references are called; nil if its node or client is gone.
-    let directory: @Sendable () -> (any ReferenceDirectory)?
+    package let directory: @Sendable () -> (any ReferenceDirectory)?
     /// The group of the replica; an empty name in a system without a replica.
     package let group: GroupID
     /// The types of the references in the schema of the replica.

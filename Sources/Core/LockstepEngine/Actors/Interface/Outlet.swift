@@ -21,17 +21,10 @@ public struct Outlet: Sendable {
     ///
     /// - Parameter inShards: True if the actor has shards. The calls then go to the first shard, which always exists and passes them on.
     package init(
-        _ system: LockstepSystem, to id: ActorID, of type: (some ReplicatedActor).Type, inShards: Bool,
-        hasTimeLimit: Bool
+        _ system: LockstepSystem, to id: ActorID, of type: (some ReplicatedActor).Type, inShards: Bool
     ) {
         do throws(LockstepError) {
             try id.checkKey()
-            guard !hasTimeLimit else {
-                throw LockstepError(
-                    .unsupported,
-                    "The handle of \"\(id.group)\" has a time limit, and a call that an update leaves waits for its receiver. Remove `within`, and set a timer."
-                )
-            }
             // The name of the type in the schema, without the work of making the schema.
             let target = Outbox.Target(
                 group: inShards ? GroupID("\(id.group)/0") : id.group, type: _typeName(type, qualified: false))

@@ -54,12 +54,12 @@ extension ReplicatedActor {
     /// ```
     ///
     /// The result is not awaited. If the call throws there, ``effectFailed(_:)`` is called here; a ``ResultAware`` actor also gets
-    /// the result. Only an update may leave a call. The call has no time limit, so a handle with a time limit fails the update.
+    /// the result. Only an update may leave a call. Inside an actor, a handle is only a name and a key, so the call has no time limit.
     public func call<Target: ActorHandle>(_ target: Target) -> Target.Replica.Deferred {
         let id = target.actorID
         return Target.Replica.Deferred(
             Outlet(
-                actorSystem, to: id, of: Target.Replica.self, inShards: id.key != nil, hasTimeLimit: target.hasTimeLimit
+                actorSystem, to: id, of: Target.Replica.self, inShards: id.key != nil
             ))
     }
 

@@ -68,12 +68,14 @@ extension Decoder {
         userInfo[.actorSystemKey] as? LockstepSystem ?? ReferenceScope.current?.system(LockstepSystem.self)
     }
 
-    /// Returns the error for an ID that lacks a key, or has a needless key.
-    package func refusal(of id: ActorID, as type: Any.Type) -> DecodingError {
-        let problem = id.key == nil ? "has no key" : "has a key"
-        return .dataCorrupted(
-            DecodingError.Context(
-                codingPath: codingPath,
-                debugDescription: "\"\(id)\" \(problem), so it is no \(String(reflecting: type))."))
+    /// Decodes the stored form of a handle without a key.
+    package func decodeName() throws -> GroupID {
+        let id = try singleValueContainer().decode(ActorID.self)
+        guard id.key == nil else {
+            throw DecodingError.dataCorrupted(
+                DecodingError.Context(
+                    codingPath: codingPath, debugDescription: "\"\(id)\" has a key, and the handle has none."))
+        }
+        return id.group
     }
 }

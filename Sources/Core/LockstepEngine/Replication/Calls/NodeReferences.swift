@@ -6,6 +6,12 @@ package final class NodeReferences: ReferenceDirectory {
         /// The registry of the present incarnation, which keeps this directory.
         weak var registry: GroupRegistry?
         var sharded: [GroupID: any ReferenceRoute] = [:]
+        /// The channels of earlier incarnations. They serve a group until the node has hosted it again, as they do for its handles.
+        var earlier: [GroupID: WeakChannel] = [:]
+    }
+
+    private struct WeakChannel {
+        weak var value: CallChannel?
     }
 
     package let scope = ReferenceScope()
@@ -13,7 +19,14 @@ package final class NodeReferences: ReferenceDirectory {
 
     init() { scope.attach(to: self) }
 
-    func follow(_ registry: GroupRegistry) { state.withLock { $0.registry = registry } }
+    func follow(_ registry: GroupRegistry) {
+        let channels = state.withLock { $0.registry }?.hosted ?? []
+        state.withLock { state in
+            state.registry = registry
+            state.earlier = state.earlier.filter { $0.value.value != nil }
+            for channel in channels { state.earlier[channel.group] = WeakChannel(value: channel) }
+        }
+    }
 
     /// Adds a sharded actor. Its route keeps the node alive until ``remove(_:named:)``.
     package func add(_ route: any ReferenceRoute, named name: GroupID) { state.withLock { $0.sharded[name] = route } }
@@ -33,7 +46,7 @@ package final class NodeReferences: ReferenceDirectory {
     }
 
     package func shards(_ name: GroupID, of type: (some ReplicatedActor).Type) throws(LockstepError)
-        -> any ReferenceRoute
+        -> any AnyObject & Sendable
     {
         try hosted(name)
     }
@@ -48,7 +61,15 @@ package final class NodeReferences: ReferenceDirectory {
         let (registry, sharded) = state.withLock { ($0.registry, $0.sharded[group]) }
         if let sharded { return sharded }
         guard let registry else { throw LockstepError.hasLeft }
-        let channel = try registry.channel(to: group)
+        let channel: CallChannel
+        do {
+            channel = try registry.channel(to: group)
+        } catch {
+            guard error.code == .groupNotHosted, let earlier = state.withLock({ $0.earlier[group]?.value }) else {
+                throw error
+            }
+            channel = earlier
+        }
         guard !channel.schema.isShardMap else {
             throw LockstepError(
                 .groupNotHosted,

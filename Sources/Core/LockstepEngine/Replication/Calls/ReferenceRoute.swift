@@ -8,8 +8,8 @@ package protocol ReferenceDirectory: AnyObject, Sendable {
     /// Returns the group for the handles of a type.
     func group<Replica>(_ name: GroupID, of type: Replica.Type) throws(LockstepError) -> Group<Replica>
 
-    /// Returns the shards for the handles of a type.
-    func shards(_ name: GroupID, of type: (some ReplicatedActor).Type) throws(LockstepError) -> any ReferenceRoute
+    /// Returns the object through which `LockstepShards` calls the shards for the handles of a type.
+    func shards(_ name: GroupID, of type: (some ReplicatedActor).Type) throws(LockstepError) -> any AnyObject & Sendable
 
     /// Returns the route for references of a type, which is an actor or the stub of a protocol.
     nonisolated(nonsending) func route(to group: GroupID, as type: any Sendable.Type) async throws -> any ReferenceRoute
