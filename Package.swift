@@ -417,6 +417,7 @@ let package = Package(
         .tests(
             "Libraries/LockstepContainmentTests",
             ["Lockstep", "LockstepCoordination", "LockstepShards", "LockstepTesting"]),
+        .tests("Libraries/LockstepHandleTests", ["Lockstep", "LockstepEngine", "LockstepShards", "LockstepTesting"]),
         .tests("Libraries/LockstepShardEvolutionTests", ["Lockstep", "LockstepShards", "LockstepTesting"]),
         .tests("Libraries/LockstepShardsTests", ["Lockstep", "LockstepShards", "LockstepTesting", .deque, .logging]),
         .tests(

@@ -14,17 +14,6 @@ func code(_ call: () async throws -> Void) async -> LockstepError.Code? {
     return nil
 }
 
-extension Node {
-    /// Connects a client to this node's test cluster.
-    func connectClient() async throws -> Client {
-        var client = ClientConfiguration(cluster: configuration.cluster)
-        client.key = configuration.key
-        client.seeds = configuration.seeds
-        client.security = .plaintext
-        return try await Client.connect(client)
-    }
-}
-
 /// A value that a test shares with its tasks.
 final class Shared<Value: Sendable>: Sendable {
     private let value: Mutex<Value>

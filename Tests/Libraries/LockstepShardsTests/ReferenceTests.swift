@@ -93,15 +93,6 @@ extension Node {
             name, placement: placement, options: options, performing: { tally, _ in _ = try await tally.add(100) },
             { References.Tally(actorSystem: $0) })
     }
-
-    func connectClient(_ configure: (inout ClientConfiguration) -> Void = { _ in }) async throws -> Client {
-        var client = ClientConfiguration(cluster: configuration.cluster)
-        configure(&client)
-        client.key = configuration.key
-        client.seeds = configuration.seeds
-        client.security = .plaintext
-        return try await Client.connect(client)
-    }
 }
 
 @Suite("Actor references", .timeLimit(.minutes(2)))
