@@ -35,23 +35,24 @@ final class ClientReferences: ReferenceDirectory {
 
     var scope: ReferenceScope { core.referenceScope }
 
-    func group<Replica>(_ name: GroupID, of type: Replica.Type) throws(LockstepError) -> Group<Replica> {
-        let route = try connection(to: name, of: type) {
-            let channel = client.channel(to: name, of: type, Replica.cachedSchema, through: .first, renews: true)
-            channel.openAtFirstCall()
-            return channel
+    func connection(to name: GroupID, of type: Any.Type, hasShards: Bool) throws(LockstepError) -> Connection {
+        guard let actor = type as? any ReplicatedActor.Type else { preconditionFailure("a handle must name an actor") }
+        return try connection(to: name, of: type) {
+            hasShards ? makeConnection(toShards: name, of: actor) : makeConnection(toGroup: name, of: actor)
         }
-        guard let channel = route as? ClientChannel else {
-            throw LockstepError(.schemaMismatch, "\"\(name)\" has shards. Call it through a `\(type).Sharded`.")
-        }
-        return Group(channel)
     }
 
-    func shards(_ name: GroupID, of type: (some ReplicatedActor).Type) throws(LockstepError) -> Connection {
+    private func makeConnection<Replica: ReplicatedActor>(toGroup name: GroupID, of type: Replica.Type) -> Connection {
+        let channel = client.channel(to: name, of: type, Replica.cachedSchema, through: .first, renews: true)
+        channel.openAtFirstCall()
+        return channel
+    }
+
+    private func makeConnection(toShards name: GroupID, of type: (some ReplicatedActor).Type) -> Connection {
         guard let opener = client as Any as? any ShardOpening else {
             preconditionFailure("a program with the handles of shards must have their module")
         }
-        return try connection(to: name, of: type) { opener.connection(to: name, of: type) }
+        return opener.connection(to: name, of: type)
     }
 
     /// Lets decoded handles use the connection of a handle that the program has opened, while that connection lives.

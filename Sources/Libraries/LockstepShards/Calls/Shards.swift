@@ -39,7 +39,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         binding = .named(
             LateBinding(name, in: system) { directory throws(LockstepError) in
                 // A client keeps connections, and a node keeps the routes of the actors that it hosts.
-                let found = try directory.shards(name, of: Replica.self)
+                let found = try directory.connection(to: name, of: Replica.self, hasShards: true)
                 if let connection = found as? Connection { return connection }
                 guard let route = found as? ShardRoute<Replica> else {
                     throw LockstepError(

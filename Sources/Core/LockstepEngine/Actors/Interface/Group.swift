@@ -29,8 +29,15 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
 
     /// Names a group that the node or the client of an actor system finds at the first call.
     package init(named name: GroupID, in system: LockstepSystem?) {
-        let binding = LateBinding(name, in: system) { directory throws(LockstepError) in
-            try directory.group(name, of: Replica.self).way
+        let binding = LateBinding(name, in: system) { directory throws(LockstepError) -> GroupWay in
+            switch try directory.connection(to: name, of: Replica.self, hasShards: false) {
+            case let channel as CallChannel where channel.actorType == Replica.self: return .member(channel)
+            case let client as any ClientCalling: return .client(client)
+            default:
+                throw LockstepError(
+                    .schemaMismatch,
+                    "\"\(name)\" is not hosted as one \(Replica.self). Check the handle's name and type.")
+            }
         }
         self.init(.named(binding), .linearizable)
     }

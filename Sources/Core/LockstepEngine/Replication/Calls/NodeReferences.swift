@@ -36,17 +36,8 @@ package final class NodeReferences: ReferenceDirectory {
         state.withLock { if $0.sharded[name] === route { $0.sharded[name] = nil } }
     }
 
-    package func group<Replica>(_ name: GroupID, of type: Replica.Type) throws(LockstepError) -> Group<Replica> {
-        guard let channel = try hosted(name) as? CallChannel, channel.actorType == type else {
-            throw LockstepError(
-                .schemaMismatch, "This node does not host \"\(name)\" as one \(type). Check the handle's name and type."
-            )
-        }
-        return Group(channel)
-    }
-
-    package func shards(_ name: GroupID, of type: (some ReplicatedActor).Type) throws(LockstepError)
-        -> any AnyObject & Sendable
+    package func connection(to name: GroupID, of type: Any.Type, hasShards: Bool) throws(LockstepError) -> any AnyObject
+        & Sendable
     {
         try hosted(name)
     }

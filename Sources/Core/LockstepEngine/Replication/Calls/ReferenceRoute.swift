@@ -5,11 +5,11 @@ package protocol ReferenceDirectory: AnyObject, Sendable {
     /// The scope in which results are decoded.
     var scope: ReferenceScope { get }
 
-    /// Returns the group for the handles of a type.
-    func group<Replica>(_ name: GroupID, of type: Replica.Type) throws(LockstepError) -> Group<Replica>
-
-    /// Returns the object through which `LockstepShards` calls the shards for the handles of a type.
-    func shards(_ name: GroupID, of type: (some ReplicatedActor).Type) throws(LockstepError) -> any AnyObject & Sendable
+    /// Returns the object through which the handles of an actor type call: a channel, or the shards' own object. The handle checks its type.
+    ///
+    /// - Parameter hasShards: True if the handle expects shards.
+    func connection(to name: GroupID, of type: Any.Type, hasShards: Bool) throws(LockstepError) -> any AnyObject
+        & Sendable
 
     /// Returns the route for references of a type, which is an actor or the stub of a protocol.
     nonisolated(nonsending) func route(to group: GroupID, as type: any Sendable.Type) async throws -> any ReferenceRoute
