@@ -1,18 +1,22 @@
 /// A handle, as encodings and schemas see it. Only the name and the key of its actor are stored, compared and hashed.
 @_documentation(visibility: internal)
 public protocol ActorNaming: Codable, Hashable, Sendable, CustomStringConvertible {
-    /// The stored form: an ``ActorID`` without a key, or a ``KeyedName``.
-    associatedtype ActorName: Codable, Hashable, CustomStringConvertible
+    /// The stored form of a handle: an ``ActorID`` without a key, or a ``KeyedName``.
+    typealias ActorName = Codable & Hashable & CustomStringConvertible
 
     /// The type of the named actor.
     static var namedType: Any.Type { get }
 
+    /// The type of ``actorName``. As an associated type, it would add errors in generated code to the error for a wrong type of key.
+    static var storedType: Any.Type { get }
+
     /// The name under which the actor is hosted, and its key if it has one.
-    var actorName: ActorName { get }
+    var actorName: any ActorName { get }
 }
 
 extension ActorNaming {
-    static var storedType: Any.Type { ActorName.self }
+    /// The type that a handle without a key stores.
+    public static var storedType: Any.Type { ActorID.self }
 
     /// Encodes the actor's name and key. The handle's time limit and consistency are not encoded.
     public func encode(to encoder: any Encoder) throws {
@@ -22,10 +26,12 @@ extension ActorNaming {
     }
 
     /// Returns true if two handles name the same actor.
-    public static func == (one: Self, other: Self) -> Bool { one.actorName == other.actorName }
+    public static func == (one: Self, other: Self) -> Bool {
+        AnyHashable(one.actorName) == AnyHashable(other.actorName)
+    }
 
     /// Hashes the actor's name and key.
-    public func hash(into hasher: inout Hasher) { hasher.combine(actorName) }
+    public func hash(into hasher: inout Hasher) { actorName.hash(into: &hasher) }
 
     /// The actor's name and key, such as `accounts["ann"]`.
     public var description: String { actorName.description }

@@ -25,9 +25,13 @@ extension KeyedActorHandle {
     /// The key of the actor.
     public var key: Replica.Key { actorKey }
 
+    /// The type of ``actorName``.
+    @_documentation(visibility: internal)
+    public static var storedType: Any.Type { KeyedName<Replica.Key>.self }
+
     /// The name and the key, as they are stored.
     @_documentation(visibility: internal)
-    public var actorName: KeyedName<Replica.Key> { KeyedName(group: shards.id, key: actorKey) }
+    public var actorName: any ActorName { KeyedName(group: shards.id, key: actorKey) }
 
     /// The name under which the actors are hosted, and the key.
     public var actorID: ActorID { ActorID(shards.id, key: actorKey) }

@@ -533,7 +533,7 @@ extension ShardedHandle {
 
     /// The name under which the actors are hosted, as it is stored.
     @_documentation(visibility: internal)
-    public var actorName: ActorID { ActorID(shards.id) }
+    public var actorName: any ActorName { ActorID(shards.id) }
 
     /// Returns a handle whose queries are answered with the given consistency.
     public func reading(_ consistency: Consistency) -> Self { Self(shards.reading(consistency)) }

@@ -75,7 +75,7 @@ extension ReplicatedHandle {
 
     /// The name of the group, as it is stored.
     @_documentation(visibility: internal)
-    public var actorName: ActorID { actorID }
+    public var actorName: any ActorName { actorID }
 
     /// Returns the outcome of an update of this group: see ``Group/outcome(of:)``.
     public func outcome(of call: CallID) async throws -> CallOutcome { try await group.outcome(of: call) }
