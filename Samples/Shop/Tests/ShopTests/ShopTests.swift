@@ -41,12 +41,24 @@ struct ShopTests {
         }
     }
 
-    @Test("A cart outlasts a slow payment, and its stock returns if the card is declined")
+    @Test("A cart outlasts a slow checkout")
+    func slowCheckout() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            let carts = try await cluster["a"].host("carts") { Cart(actorSystem: $0) }
+            try await cluster["a"].host(ShopActors.checkout) { _, steps in try await steps.sleep(for: hour * 72) }
+            let cart = carts[UUID()]
+            try await cart.add("tea")
+            try await cart.checkOut(card: "visa")
+            try await cluster.advanceClock(by: hour * 48)
+            #expect(try await cart.contents() == CartContents(items: ["tea"], status: .reserving))
+        }
+    }
+
+    @Test("A checkout holds its stock, and returns it if the card is declined")
     func declined() async throws {
         try await TestShop.run { shop in
             let cart = try await shop.cart(with: "tea", "tea")
             try await shop.checkOutWhileProviderIsDown(cart, card: "declined")
-            try await shop.cluster.advanceClock(by: hour * 48)
             #expect(try await shop["a"].items["tea"].stock().available == 8)
             try await shop.repairProvider()
             try await shop["a"].carts[cart].wait { try await $0.contents().status == .declined }
