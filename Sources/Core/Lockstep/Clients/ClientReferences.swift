@@ -1,6 +1,6 @@
 import Synchronization
 
-/// The directory of a client's references and decoded handles. Those of one type and one name share a session, which the first call opens.
+/// The directory of a client's references and decoded handles. The references of one type and one name share a session, and so do such handles.
 final class ClientReferences: ReferenceDirectory {
     private struct Target: Hashable {
         let group: GroupID

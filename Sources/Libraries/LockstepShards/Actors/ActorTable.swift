@@ -332,7 +332,7 @@ extension ActorTable: RunningActors {
 
     func runHandler(for settlement: Settlement, ofKey encodedKey: [UInt8], on instance: AnyObject) throws {
         func handle(in actor: isolated Actor) { actor.handle(settlement.outcome, of: settlement.sender.id) }
-        try runHandler(ofKey: encodedKey, on: instance, handle)
+        try runHandler(of: WireReader.value(in: encodedKey), on: instance, handle)
     }
 
     func runHandler(for end: SessionEnd, on instance: AnyObject) throws {
@@ -340,14 +340,11 @@ extension ActorTable: RunningActors {
         guard let system = (instance as? Actor)?.actorSystem else { return }
         let key: Actor.Key = try WireReader.value(in: end.actorKey)
         try system.runHandler(named: "sessionEnded(_:)", for: [key.digest]) {
-            try runHandler(ofKey: end.actorKey, on: instance, handle)
+            try runHandler(of: key, on: instance, handle)
         }
     }
 
-    private func runHandler(ofKey encodedKey: [UInt8], on instance: AnyObject, _ handler: (isolated Actor) -> Void)
-        throws
-    {
-        let key: Actor.Key = try WireReader.value(in: encodedKey)
+    private func runHandler(of key: Actor.Key, on instance: AnyObject, _ handler: (isolated Actor) -> Void) throws {
         func run(in actor: isolated Actor) throws {
             // The handler of a deleted actor would create that actor again.
             if Actor.LockstepState.needsCreation, states.entries[key, digest: try key.digest] == nil { return }

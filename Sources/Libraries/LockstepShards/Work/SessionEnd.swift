@@ -35,8 +35,7 @@ extension ShardUpdate {
             guard let (alarm, serial) = shard.work.timers.takeAlarm(ofClient: client, hasEnded: hasEnded) else {
                 continue
             }
-            _ = try system.setTimer(
-                ShardMethod.fire.call(Firing(item: alarm.item, serial: serial)), due: system.context.now)
+            try fire(alarm, serial: serial)
         }
     }
 

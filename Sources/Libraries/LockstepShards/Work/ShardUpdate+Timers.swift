@@ -33,9 +33,15 @@ extension ShardUpdate {
         let now = system.context.now
         for _ in 0..<Self.firingsPerWakeUp {
             guard let (alarm, serial) = shard.work.timers.alarms.first, alarm.due <= now.nanoseconds else { return }
-            _ = try system.setTimer(ShardMethod.fire.call(Firing(item: alarm.item, serial: serial)), due: now)
+            try fire(alarm, serial: serial)
             shard.work.timers.noteDue(alarm)
         }
+    }
+
+    /// Lets a timer begin to fire in an update of its own.
+    func fire(_ alarm: KeyTimers.Alarm, serial: UInt64) throws {
+        let firing = Firing(item: alarm.item, serial: serial)
+        _ = try system.setTimer(ShardMethod.fire.call(firing), due: system.context.now)
     }
 
     /// Begins the transaction of a due timer. If its key has moved meanwhile, the timer fires in the key's new shard.
