@@ -84,7 +84,7 @@ private struct Invocation {
 
 /// The place of a reader in a group's changes. It moves on only when the caller has got a change.
 private final class Watch: Resource {
-    let position: Mutex<Changes<DynamicActor>.Iterator>
+    let position: Mutex<Changes<DynamicActor.Change>.Iterator>
 
     init(_ group: DynamicActor.Handle, after cursor: ChangeCursor?) {
         position = Mutex((cursor.map(group.group.changes(after:)) ?? group.group.changes).makeAsyncIterator())

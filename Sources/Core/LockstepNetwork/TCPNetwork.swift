@@ -9,7 +9,7 @@ package final class TCPNetwork: StreamNetwork {
     package init() {}
 
     package func credentials(
-        _ files: NodeCertificate.Files, of node: NodeIdentity, logger: Logger
+        _ files: FabricChoice.Certificate.Files, of node: NodeIdentity, logger: Logger
     ) throws(LockstepError) -> any StreamCredentials {
         #if TLS
             return try TLSCredentials(files, of: node, logger: logger)

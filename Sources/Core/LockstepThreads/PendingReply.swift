@@ -27,8 +27,6 @@ package final class PendingReply: @unchecked Sendable {
     @exclusivity(unchecked) package var deadline = Int64.max
     @exclusivity(unchecked) @usableFromInline private(set) var error: (any Error)?
     @exclusivity(unchecked) @usableFromInline private(set) var result = ReplySlot()
-    /// Written before an update of a durable group runs, and valid only if that has succeeded.
-    @exclusivity(unchecked) package var receipt = UpdateReceipt(version: 0, time: Timestamp(nanoseconds: 0))
     /// Measures the time until the outcome; nil for most calls. Written before the message is sent.
     @exclusivity(unchecked) package var timing: (histogram: DurationHistogram, start: Int64)?
 

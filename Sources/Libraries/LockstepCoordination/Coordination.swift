@@ -135,7 +135,7 @@ public final class Coordination: Sendable {
             declaration: declaration)
     }
 
-    package convenience init(_ client: Client, _ policy: MemberPolicy, in cluster: String?) async throws {
+    package convenience init(_ client: Client, _ policy: Client.MemberPolicy, in cluster: String?) async throws {
         // A request that was given up could otherwise arrive after its withdrawal, and take a lock that nobody releases.
         guard policy.keepsOrder else {
             throw LockstepError(
@@ -405,7 +405,7 @@ extension Client {
     /// - Parameter policy: Which member is called. It must keep calls in order, which `random` and `roundRobin` do not.
     /// - Throws: `LockstepError`: `groupNotHosted` if no member shares anything, or `invalidConfiguration` for such a policy or
     ///   if the session is longer than ``Coordination/Options/sessionLimit``.
-    public func coordination(through policy: MemberPolicy = .first) async throws -> Coordination {
+    public func coordination(through policy: Client.MemberPolicy = .first) async throws -> Coordination {
         try await Coordination(self, policy, in: configuration.cluster)
     }
 }

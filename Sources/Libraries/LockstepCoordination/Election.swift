@@ -93,11 +93,11 @@ public struct Election: Sendable {
         public struct Iterator: AsyncIteratorProtocol {
             fileprivate let office: String
             fileprivate let coordinator: Coordinator.Handle
-            fileprivate var changes: Changes<Coordinator>.Iterator
+            fileprivate var changes: Changes<Coordinator.Change>.Iterator
             /// The version up to which the reader knows everything; nil before the first look.
             private var known: UInt64?
 
-            fileprivate init(office: String, coordinator: Coordinator.Handle, changes: Changes<Coordinator>.Iterator) {
+            fileprivate init(office: String, coordinator: Coordinator.Handle, changes: Changes<Coordinator.Change>.Iterator) {
                 self.office = office
                 self.coordinator = coordinator
                 self.changes = changes

@@ -77,11 +77,11 @@ public struct SharedMap<Value: Codable & Sendable>: Sendable {
         /// Reads the changes.
         public struct Iterator: AsyncIteratorProtocol {
             fileprivate let watch: Watch
-            fileprivate var changes: Changes<Store>.Iterator
+            fileprivate var changes: Changes<Store.Change>.Iterator
             /// The version up to which the reader knows everything; nil before the first look.
             private var known: UInt64?
 
-            fileprivate init(watch: Watch, changes: Changes<Store>.Iterator) {
+            fileprivate init(watch: Watch, changes: Changes<Store.Change>.Iterator) {
                 self.watch = watch
                 self.changes = changes
             }

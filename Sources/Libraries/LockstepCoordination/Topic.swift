@@ -36,7 +36,7 @@ extension Coordination {
         /// The messages of a topic, one after the other.
         public struct Messages: AsyncSequence, Sendable {
             let name: String
-            let changes: Changes<Store>
+            let changes: Changes<Store.Change>
 
             /// Reads from where the sequence begins.
             public func makeAsyncIterator() -> Iterator {
@@ -46,7 +46,7 @@ extension Coordination {
             /// Reads the messages.
             public struct Iterator: AsyncIteratorProtocol {
                 fileprivate let name: String
-                fileprivate var changes: Changes<Store>.Iterator
+                fileprivate var changes: Changes<Store.Change>.Iterator
 
                 /// Waits for the next message. It is never nil.
                 ///

@@ -2,9 +2,9 @@ import Lockstep
 
 /// Numbers that depend on nothing but a seed, the same on every machine and with every library.
 package struct SeededRandom: RandomNumberGenerator, Sendable {
-    private var generator: UpdateRandom
+    private var generator: UpdateContext.Random
 
-    package init(seed: UInt64) { generator = UpdateRandom(seed: seed) }
+    package init(seed: UInt64) { generator = UpdateContext.Random(seed: seed) }
 
     package mutating func next() -> UInt64 { generator.next() }
 

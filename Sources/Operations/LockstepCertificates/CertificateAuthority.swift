@@ -74,7 +74,7 @@ package struct CertificateAuthority: Sendable {
     package func makeNode(_ node: NodeIdentity, in folder: String, valid: Range<Int>, isClient: Bool = false)
         throws(CertificateProblem)
     {
-        let files = NodeCertificate.Files(in: folder)
+        let files = FabricChoice.Certificate.Files(in: folder)
         for path in [files.key, files.certificate, files.authority] where CredentialFile(path).exists {
             throw CertificateProblem(
                 """
@@ -92,7 +92,7 @@ package struct CertificateAuthority: Sendable {
 
     /// Issues a new certificate for the key in a node's folder.
     package func renewNode(_ node: NodeIdentity, in folder: String, valid: Range<Int>) throws(CertificateProblem) {
-        let files = NodeCertificate.Files(in: folder)
+        let files = FabricChoice.Certificate.Files(in: folder)
         let key = try CredentialFile(files.key).readKey()
         // A certificate that is missing or damaged is renewed as that of a node.
         let uris = try? CredentialFile(files.certificate).readCertificate().uris

@@ -85,7 +85,8 @@ struct LargeValueTests {
             let vault = try await cluster.host("vault") { Vault(actorSystem: $0) }["a"]
             #expect(try await vault.all.has(value(1_000_000)).map { try $0.value } == [false, false])
             #expect(try await vault.all.zeros(1_000_000).map { try $0.value.count } == [1_000_000, 1_000_000])
-            #expect(try await vault.pipeline.count().receipt.version == 1)
+            _ = try await vault.count()
+            #expect(try await vault.group.lastUpdate.version == 1)
         }
     }
 

@@ -89,8 +89,8 @@ struct ClientAskAllTests {
 
     @Test(
         "A client's call to all members returns each member's result",
-        arguments: [.first, .roundRobin, .named("b")] as [MemberPolicy])
-    func hearTheResultOfEach(_ policy: MemberPolicy) async throws {
+        arguments: [.first, .roundRobin, .named("b")] as [Client.MemberPolicy])
+    func hearTheResultOfEach(_ policy: Client.MemberPolicy) async throws {
         try await withPanels { _, panels, client in
             let panel = try await client.group(Panel.self, "panel", through: policy)
             #expect(try await panel.add(4) == 4)

@@ -113,11 +113,11 @@ struct ClientMessageTests {
 @Suite("Member policies of clients")
 struct MemberPolicyTests {
     private let candidates = ["a", "b", "c", "d"].enumerated().map { rank, name in
-        MemberPolicy.Candidate(
+        Client.MemberPolicy.Candidate(
             name: name, rank: rank, isOnThisHost: name == "c", distance: [nil, 5, 9, 4][rank])
     }
 
-    private func names(_ policy: MemberPolicy, turn: Int = 0, without gone: String = "") -> String {
+    private func names(_ policy: Client.MemberPolicy, turn: Int = 0, without gone: String = "") -> String {
         let candidates = candidates.filter { $0.name != gone }
         return policy.order(candidates, turn: turn).map { candidates[$0].name }.joined()
     }
@@ -130,7 +130,7 @@ struct MemberPolicyTests {
         #expect(names(.named("b")) == "b" && names(.named("x")).isEmpty)
         let random = Set((0..<200).map { _ in names(.random) })
         #expect(random.count > 10 && random.allSatisfy { $0.sorted() == ["a", "b", "c", "d"] })
-        for policy in [.first, .random, .roundRobin, .nearest, .key("k")] as [MemberPolicy] {
+        for policy in [.first, .random, .roundRobin, .nearest, .key("k")] as [Client.MemberPolicy] {
             #expect(policy.order([], turn: 3).isEmpty)
         }
     }

@@ -158,7 +158,7 @@ struct ClientStreamTests {
         let panels = try await hostEverywhere("panel", on: nodes) { Panel(actorSystem: $0) }
         for panel in panels { _ = try await panel.add(1) }
         let client = try await cluster.connect()
-        for (policy, name) in [(MemberPolicy.first, "a"), (.nearest, "b")] {
+        for (policy, name) in [(Client.MemberPolicy.first, "a"), (.nearest, "b")] {
             let panel = try await client.group(Panel.self, "panel", through: policy)
             let askers = try await panel.all.asker().map { try $0.value }
             #expect(askers == [name, name])

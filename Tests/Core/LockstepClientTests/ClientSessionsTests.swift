@@ -75,7 +75,7 @@ struct ClientSessionsTests {
             var random = SeededRandom(seed: seed)
             var sessions = opened(key)
             var ran = Set<UInt64>()
-            var told = [(sequence: UInt64, outcome: CallOutcome)]()
+            var told = [(sequence: UInt64, outcome: CallID.Outcome)]()
             for step in 0..<30 {
                 if step == 15 { sessions = try restored(sessions) }
                 let sequence = UInt64(random.pick(0...step / 2 + 3))

@@ -160,8 +160,8 @@ struct ClientTests {
 
     @Test(
         "A client chooses its member by the given policy",
-        arguments: [.random, .roundRobin, .nearest, .key("k"), .named("c")] as [MemberPolicy])
-    func chooseTheirMember(_ policy: MemberPolicy) async throws {
+        arguments: [.random, .roundRobin, .nearest, .key("k"), .named("c")] as [Client.MemberPolicy])
+    func chooseTheirMember(_ policy: Client.MemberPolicy) async throws {
         let nodes = try await cluster.found()
         _ = try await hostEverywhere("caller", on: nodes) { CallerTeller(actorSystem: $0) }
         let client = try await cluster.connect()
@@ -183,7 +183,7 @@ struct ClientTests {
         let nodes = try await cluster.found()
         for node in nodes { _ = try await node.host("ledger", placement: .replicas(1)) { Ledger(actorSystem: $0) } }
         let client = try await cluster.connect()
-        for policy in [.first, .key("z"), .roundRobin] as [MemberPolicy] {
+        for policy in [.first, .key("z"), .roundRobin] as [Client.MemberPolicy] {
             let ledger = try await client.group(Ledger.self, "ledger", through: policy)
             for _ in 0..<4 { _ = try await ledger.deposit(1, to: "x") }
         }
@@ -443,14 +443,14 @@ distributed actor CallerTeller {
     distributed func askedCaller() -> String { context.caller.name }
 }
 
-extension Publication {
+extension Changes.Element {
     /// The published change; nil if changes were missed.
     fileprivate var change: Change? {
         if case .change(let change, _) = self { change } else { nil }
     }
 }
 
-extension Changes<Beacon> {
+extension Changes<Beacon.Change> {
     /// The levels that were lit, up to one.
     func lit(upTo last: Int) async throws -> [Int] {
         var levels: [Int] = []

@@ -14,10 +14,12 @@ distributed actor DiaryFeeder {
 
     private var count = 0
 
-    distributed func feed(_ number: Int) {
+    @discardableResult
+    distributed func feed(_ number: Int) -> UpdateReceipt {
         count += 1
         publish(number)
         call(Diary.Handle(named: "diary")).add(number)
+        return place()
     }
 
     distributed func place() -> UpdateReceipt { UpdateReceipt(version: context.version, time: context.now) }
@@ -42,18 +44,6 @@ struct PastTests {
         try await queue.call(.ofTick(to: time), deadline: Duration.seconds(30).deadline, returning: Void.self)
     }
 
-    @Test("A receipt has the version and the time that its update saw")
-    func receipts() async throws {
-        try await withFeeder { feeder, _ in
-            var calls: [Call<UpdateReceipt>] = []
-            for _ in 0..<50 { calls.append(try await feeder.pipeline.place()) }
-            for call in calls {
-                let seen = try await call.value
-                #expect(try await call.receipt == seen)
-            }
-        }
-    }
-
     @Test("Each member answers a query at any past version, across a snapshot and a restart")
     func versions() async throws {
         try await DurableCluster.with { cluster in
@@ -76,7 +66,8 @@ struct PastTests {
     @Test("A query at a past time keeps its answer after an update from a slow clock")
     func stableTime() async throws {
         try await withFeeder { _, diary in
-            let first = try await diary.pipeline.add(1).receipt
+            try await diary.add(1)
+            let first = try await diary.group.lastUpdate
             let soon = first.time + .milliseconds(50)
             #expect(try await diary.at(time: first.time + .nanoseconds(-1)).all() == [])
             #expect(try await diary.at(time: soon).all() == [1])
@@ -96,7 +87,7 @@ struct PastTests {
     func consistentCut(isForwarded: Bool) async throws {
         try await withFeeder { feeder, diary in
             try await tick(feeder.group.queue, to: feeder.place().time + .seconds(3600))
-            let cause = try await isForwarded ? feeder.pipeline.feed(1).receipt : feeder.place()
+            let cause = try await isForwarded ? feeder.feed(1) : feeder.place()
             if !isForwarded { try await diary.add(1) }
             try await diary.group.wait { $0.all() == [1] }
             #expect(try await diary.at(time: cause.time).all() == [])
@@ -110,7 +101,7 @@ struct PastTests {
             try await feeder.feed(1)
             var changes = feeder.group.changes(after: .end(of: 0)).makeAsyncIterator()
             #expect(try await feeder.at(version: 1).fed() == 1)
-            let next = try await feeder.pipeline.feed(2).receipt
+            let next = try await feeder.feed(2)
             #expect(try await changes.next() == .change(1, cursor: .first(of: 1)))
             #expect(try await changes.next() == .change(2, cursor: .first(of: next.version)))
             let channel = try feeder.group.channel
@@ -139,7 +130,8 @@ struct PastTests {
     func client() async throws {
         try await DurableCluster.with { cluster in
             let own = try await cluster.startDiary(on: "a")[0]
-            let receipt = try await own.pipeline.add(7).receipt
+            try await own.add(7)
+            let receipt = try await own.group.lastUpdate
             try await own.add(8)
             var configuration = ClientConfiguration(cluster: cluster.name)
             configuration.key = cluster.configuration(of: "a", expecting: 1).key
@@ -154,12 +146,11 @@ struct PastTests {
         }
     }
 
-    @Test("An in-memory group refuses receipts and queries of the past, and its handle stays small")
+    @Test("An in-memory group refuses queries of the past, and its handle stays small")
     func inMemory() async throws {
         #expect(MemoryLayout<GroupWay>.size == 8)
         try await DurableCluster.with { cluster in
             let diary = try await cluster.startDiary(on: "a", options: GroupOptions())[0]
-            #expect(await code { _ = try await diary.pipeline.add(1).receipt } == .unsupported)
             #expect(await code { _ = try await diary.at(version: 1).all() } == .unsupported)
         }
     }

@@ -53,8 +53,8 @@ extension ChangeCursor {
 
 extension Changes {
     /// The first so many.
-    func first(_ count: Int) async throws -> [Publication<Replica.Change>] {
-        var found: [Publication<Replica.Change>] = []
+    func first(_ count: Int) async throws -> [Element] {
+        var found: [Element] = []
         for try await publication in self {
             found.append(publication)
             if found.count == count { break }

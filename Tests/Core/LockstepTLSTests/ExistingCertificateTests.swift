@@ -102,7 +102,7 @@
 
         /// Reads a folder as a node does when it starts, which includes a TLS handshake in which both ends verify the certificate.
         private func load(_ node: NodeIdentity, from folder: String) throws -> TLSCredentials {
-            try TLSCredentials(NodeCertificate.Files(in: folder), of: node, logger: Logger(label: "test"))
+            try TLSCredentials(FabricChoice.Certificate.Files(in: folder), of: node, logger: Logger(label: "test"))
         }
     }
 #endif

@@ -16,7 +16,7 @@ struct RenewalTests {
         let folder = FileManager.default.temporaryDirectory.appending(path: "lockstep-\(UUID().uuidString)").path
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: folder) }
-        let files = NodeCertificate.Files(in: folder)
+        let files = FabricChoice.Certificate.Files(in: folder)
         let log = LogLines()
         for path in [files.certificate, files.key] { try "1".write(toFile: path, atomically: true, encoding: .utf8) }
         let read: RenewingCredentials.Read = { () throws(LockstepError) -> any StreamCredentials in
@@ -56,7 +56,7 @@ struct RenewalTests {
             let later = try TestCertificates(of: cluster.name)
             let used = try former.files("a")
             let renewed = try later.files("a", until: 5)
-            let own = NodeCertificate.files(certificate: used.certificate, key: used.key, authority: used.authority)
+            let own = FabricChoice.Certificate.files(certificate: used.certificate, key: used.key, authority: used.authority)
             cluster.security = { name in name == "a" ? .tls(own) : later.security(name) }
             let first = try await cluster.join("a")
             let moves = [

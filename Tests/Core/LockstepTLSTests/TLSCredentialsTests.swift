@@ -26,7 +26,7 @@
 
         @Test("The error for a missing credential file says how to create it")
         func isMissed() throws {
-            for path in [\NodeCertificate.Files.certificate, \.key, \.authority] {
+            for path in [\FabricChoice.Certificate.Files.certificate, \.key, \.authority] {
                 let files = try certificates.files("a")
                 try FileManager.default.removeItem(atPath: files[keyPath: path])
                 expectObjection(
@@ -43,7 +43,7 @@
 
         @Test("A file that holds no certificate or key is rejected")
         func isSomethingElse() throws {
-            let objections: [(KeyPath<NodeCertificate.Files, String>, String)] = [
+            let objections: [(KeyPath<FabricChoice.Certificate.Files, String>, String)] = [
                 (\.certificate, "not a certificate"), (\.authority, "not a certificate"), (\.key, "not a private key"),
             ]
             for (path, words) in objections {
@@ -58,7 +58,7 @@
         @Test("A folder is rejected as a certificate file")
         func isAFolder() throws {
             let files = try certificates.files("a")
-            let folder = NodeCertificate.Files(
+            let folder = FabricChoice.Certificate.Files(
                 certificate: certificates.folder, key: files.key, authority: files.authority)
             expectObjection(to: folder, "is not a file")
         }
@@ -67,7 +67,7 @@
         func hasAKeyOfAnotherCertificate() throws {
             let files = try certificates.files("a")
             let others = try certificates.files("a")
-            let mixed = NodeCertificate.Files(
+            let mixed = FabricChoice.Certificate.Files(
                 certificate: files.certificate, key: others.key, authority: files.authority)
             expectObjection(to: mixed, "\(others.key) is not the key of \(files.certificate)")
         }
@@ -77,7 +77,7 @@
             let foreign = try TestCertificates()
             let files = try certificates.files("a")
             let others = try foreign.files("a")
-            let mixed = NodeCertificate.Files(
+            let mixed = FabricChoice.Certificate.Files(
                 certificate: files.certificate, key: files.key, authority: others.authority)
             expectObjection(to: mixed, "cannot be verified with the authority in \(others.authority)")
         }
@@ -108,8 +108,8 @@
 
         @Test("Credentials are in /etc/lockstep unless a folder is given")
         func isInAFolderOfTheHostUnlessItIsNamed() {
-            #expect(NodeCertificate.ofThisHost.files(of: node).certificate == "/etc/lockstep/shop/a/node.pem")
-            #expect(NodeCertificate.folder("/x").files(of: node).key == "/x/node.key")
+            #expect(FabricChoice.Certificate.ofThisHost.files(of: node).certificate == "/etc/lockstep/shop/a/node.pem")
+            #expect(FabricChoice.Certificate.folder("/x").files(of: node).key == "/x/node.key")
         }
 
         @Test("Joining without credentials throws `invalidConfiguration`")
@@ -124,7 +124,7 @@
         }
 
         private func expectObjection(
-            to files: NodeCertificate.Files, _ words: String..., at place: SourceLocation = #_sourceLocation
+            to files: FabricChoice.Certificate.Files, _ words: String..., at place: SourceLocation = #_sourceLocation
         ) {
             let log = LogLines()
             let error = #expect(throws: LockstepError.self, sourceLocation: place) {

@@ -26,12 +26,12 @@
         /// Makes a node's folder, with a certificate that may be another node's, or valid at another time.
         func files(
             _ name: String, for identity: NodeIdentity? = nil, from: Int = -1, until: Int = 1
-        ) throws -> NodeCertificate.Files {
+        ) throws -> FabricChoice.Certificate.Files {
             let place = "\(folder)/\(UUID().uuidString)"
             try authority.makeNode(
                 identity ?? NodeIdentity(cluster: cluster, name: name), in: place,
                 valid: Self.now + from * Self.day..<Self.now + until * Self.day)
-            return NodeCertificate.Files(in: place)
+            return FabricChoice.Certificate.Files(in: place)
         }
 
         /// Returns the credentials that a node presents, even invalid ones.

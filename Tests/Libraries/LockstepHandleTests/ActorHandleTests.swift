@@ -197,7 +197,7 @@ struct ActorHandleTests {
         #expect(await code { _ = try await Pantry.Handle(named: "pantry").count() } == .notMember)
         #expect(await code { _ = try await Pantry.Handle(named: "pantry").pipeline.fillLast() } == .notMember)
         #expect(await code { try await Pantry.Handle(named: "pantry").wait { try await $0.count() > 0 } } == .notMember)
-        #expect(await code { for try await _ in Pantry.Handle(named: "pantry").changes {} } == .notMember)
+        #expect(await code { _ = try await Pantry.Handle(named: "pantry").changes } == .notMember)
     }
 
     @Test("A handle whose name belongs to another actor is refused", arguments: [false, true])

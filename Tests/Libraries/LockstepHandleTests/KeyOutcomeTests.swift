@@ -15,9 +15,9 @@ distributed actor Logbook {
 struct KeyOutcomeTests {
     /// Makes calls with short time limits, and returns what the shards say about those whose outcomes are unknown.
     private func outcomes(of count: Int, in books: Logbook.Sharded, others: [Int] = [], from first: Int = 0)
-        async throws -> [(line: Int, outcome: CallOutcome)]
+        async throws -> [(line: Int, outcome: CallID.Outcome)]
     {
-        var known: [(line: Int, outcome: CallOutcome)] = []
+        var known: [(line: Int, outcome: CallID.Outcome)] = []
         var line = first
         while known.count < count {
             line += 1
@@ -29,14 +29,14 @@ struct KeyOutcomeTests {
                 call.cancel()
             }
             guard case .failure(let error as LockstepError) = await call.result, let id = error.callID else { continue }
-            var outcome = CallOutcome.pending
+            var outcome = CallID.Outcome.pending
             while outcome == .pending { outcome = try await books[line % 50].outcome(of: id) }
             known.append((line, outcome))
         }
         return known
     }
 
-    private func check(_ known: [(line: Int, outcome: CallOutcome)], in books: Logbook.Sharded) async throws {
+    private func check(_ known: [(line: Int, outcome: CallID.Outcome)], in books: Logbook.Sharded) async throws {
         for (line, outcome) in known where outcome != .unknown {
             #expect(try await books[line % 50].has(line) == (outcome == .executed), "line \(line) is \(outcome)")
         }
@@ -47,7 +47,7 @@ struct KeyOutcomeTests {
     ) async throws {
         try await withTestCluster(of: 3, durable: true) { cluster in
             let own = try await cluster.host("books", shards: 2) { Logbook(actorSystem: $0) }["a"]
-            _ = try await own.shards.verify()
+            try await own.shards.verify()
             let called = isClient ? try await cluster["a"].connectClient().shards(Logbook.self, "books") : own
             for key in 0..<50 { try await called[key].note(0, with: []) }
             try await body(own, called)

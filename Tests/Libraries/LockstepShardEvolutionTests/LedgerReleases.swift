@@ -10,10 +10,10 @@ protocol LedgerCalls: ShardedHandle {
 extension LedgerCalls {
     func resize(to count: Int) async throws { try await shards.resize(to: count) }
 
-    func entryCount() async throws -> Int { try await shards.verify().reduce(0) { $0 + $1.entries } }
+    func entryCount() async throws -> Int { try await shards.verifiedStatuses().reduce(0) { $0 + $1.entries } }
 
     func takeSnapshots() async throws {
-        for index in try await shards.verify().indices { try await shards.shard(index).group.takeSnapshot() }
+        for index in try await shards.verifiedStatuses().indices { try await shards.shard(index).group.takeSnapshot() }
     }
 }
 

@@ -23,7 +23,7 @@ struct DurableShardTests {
                 try await cluster.restart()
                 let again = try await host(shards: shards)[1]
                 #expect(try await again.sum(of: names) == 20_000)
-                #expect(try await again.shards.verify().map(\.slots).sorted() == [5461, 5461, 5462])
+                #expect(try await again.shards.verifiedStatuses().map(\.slots).sorted() == [5461, 5461, 5462])
             }
         }
     }
@@ -103,7 +103,7 @@ struct DurableShardTests {
             let refusal = await #expect(throws: LockstepError.self) { try await accounts.deposit(1, to: "a") }
             #expect(refusal?.code == .shardsInconsistent)
             #expect(try await accounts.shards.repairAcceptingLoss() == 8192)
-            #expect(try await accounts.shards.verify().map(\.entries) == [200, 0])
+            #expect(try await accounts.shards.verifiedStatuses().map(\.entries) == [200, 0])
             #expect(try await accounts.sum(of: names) == 20_000)
         }
     }

@@ -93,7 +93,7 @@ struct ImmovableEntryTests {
             try await harbor.set(["a"], to: [number])
             let error = await #expect(throws: LockstepError.self) { try await harbor.shards.resize(to: 2) }
             #expect(error?.message.contains("has changed nothing. The key \"a\" of \"cargo\"") == true)
-            #expect(try await harbor.shards.verify().map(\.slots) == [16_384])
+            #expect(try await harbor.shards.verifiedStatuses().map(\.slots) == [16_384])
             #expect(try await harbor.number(of: "a") == number)
         }
     }
@@ -111,11 +111,11 @@ struct ImmovableEntryTests {
                 }
             }
             #expect(error?.message.contains("Calls still find every key. The key \"a\"") == true)
-            #expect(try await harbor.shards.verify().map(\.entries) == [1, 1])
+            #expect(try await harbor.shards.verifiedStatuses().map(\.entries) == [1, 1])
             #expect(try await harbor.number(of: "a") == Cargo.unencodable)
             try await harbor.set(["a"], to: [2])
             try await harbor.shards.resize(to: to)
-            #expect(try await harbor.shards.verify()[to - 1].entries == 2)
+            #expect(try await harbor.shards.verifiedStatuses()[to - 1].entries == 2)
             #expect(try await [harbor.number(of: "d"), harbor.number(of: "a")] == [1, 2])
         }
     }
@@ -131,7 +131,7 @@ struct ImmovableEntryTests {
             }
             #expect(error?.code == .encodingFailed)
             for key in keys { #expect(try await harbor.number(of: key) == 1) }
-            #expect(try await harbor.shards.verify().map(\.entries) == [1, 1, 1, 1])
+            #expect(try await harbor.shards.verifiedStatuses().map(\.entries) == [1, 1, 1, 1])
         }
     }
 }

@@ -125,7 +125,7 @@ struct KeySessionTests {
                 try await booths[name].shards.groups.withControl(within: .max) {
                     try await $0.map.beginListingClients()
                 }
-                _ = try await booths[name].shards.verify()
+                try await booths[name].shards.verify()
                 try await called[1].visit()
                 clients.append((client, called))
             }

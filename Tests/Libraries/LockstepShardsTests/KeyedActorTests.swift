@@ -1,8 +1,9 @@
 import Foundation
-import LockstepShards
 import LockstepTesting
 import Synchronization
 import Testing
+
+@_spi(Services) @testable import LockstepShards
 
 /// Waits until a condition holds. The time limit of the suite ends a wait that would last for ever.
 func waitUntil(_ condition: () async throws -> Bool) async throws {
@@ -166,6 +167,7 @@ struct KeyedActorTests {
         try await withTestCluster(of: 1) { cluster in
             let baskets = try await host(on: cluster, shards: 4)
             let basket = baskets["c"]
+            let start = try await KeyFollower(of: "c", in: baskets.shards).keptChanges(after: nil).cursor
             let changes = try await basket.changes
             async let seen = changes.prefix(5).reduce(into: []) { $0.append($1.value) }
             try await basket.add(5)
@@ -175,7 +177,7 @@ struct KeyedActorTests {
             try await basket.expire()
             try await basket.add()
             #expect(try await seen == [5, 4, 3, 7, 1])
-            var cursor = changes.start
+            var cursor = ChangeCursor(ofKey: start)
             for size in [5, 4, 3, 7, 1] {
                 var reader = try await basket.changes(after: cursor).makeAsyncIterator()
                 guard case .change(size, let next)? = try await reader.next() else { throw Declined(amount: size) }
@@ -278,7 +280,7 @@ struct KeyedActorTests {
     }
 }
 
-extension Publication {
+extension Changes.Element {
     /// The change; nil for `lagged`.
     var value: Change? { if case .change(let change, _) = self { change } else { nil } }
 }

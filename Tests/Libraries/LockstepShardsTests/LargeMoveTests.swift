@@ -109,7 +109,7 @@ struct LargeMoveTests {
             try await resize.value
             #expect(Grain.waits.exchange(0, ordering: .relaxed) > 0)
             #expect(try await silos.texts(of: "a") == texts)
-            #expect(try await silos.shards.verify().map(\.entries) == [1, 3])
+            #expect(try await silos.shards.verifiedStatuses().map(\.entries) == [1, 3])
         }
     }
 
@@ -122,7 +122,7 @@ struct LargeMoveTests {
             defer { Grain.rounds.withLock { $0 = nil } }
             let move = Task { try await moveWithoutEarlyCheck(silos, toShards: 2) }
             try await waitUntil { Grain.waits.exchange(0, ordering: .relaxed) > 0 }
-            let shards = try await silos.shards.verify()
+            let shards = try await silos.shards.verifiedStatuses()
             #expect(shards[0].heldSlots == 1)
             #expect(shards[0].slots + shards[1].slots == Slot.count)
             Grain.rounds.withLock { $0 = nil }
@@ -247,7 +247,7 @@ struct LargeMoveTests {
             #expect(error?.message.contains("only \(spareMiB) MiB below") == true)
             watch.note(usedBytes: 50 << 20)
             try await crates.shards.resize(to: 1)
-            #expect(try await crates.shards.verify().map(\.entries) == [2, 0, 0])
+            #expect(try await crates.shards.verifiedStatuses().map(\.entries) == [2, 0, 0])
         }
     }
 
@@ -268,7 +268,7 @@ struct LargeMoveTests {
             try await crates.add([8], to: ["a"])
             watch.note(usedBytes: 50 << 20)
             try await crates.shards.resize(to: 2)
-            #expect(try await crates.shards.verify().map(\.entries) == [0, 1])
+            #expect(try await crates.shards.verifiedStatuses().map(\.entries) == [0, 1])
             #expect(try await crates.read(["a"])[0].suffix(2) == [7, 8])
         }
     }

@@ -124,7 +124,7 @@ struct PendingWorkTests {
             let desk = try await cluster["a"].host(
                 "desk", shards: 2, options: options, performing: { _, _ in }, { Old.Desk(actorSystem: $0) })
             try await desk.remind(Array(names.prefix(20)))
-            _ = try await desk.shards.verify()
+            try await desk.shards.verify()
             try await desk.shards.shard(0).group.takeSnapshot()
             try await cluster.restart()
             await expectRefusal("\"desk/1\": it lacks the method \"remind(_:)\"") {
@@ -134,7 +134,7 @@ struct PendingWorkTests {
             try await cluster.restart()
             let again = try await cluster["a"].host(
                 "desk", shards: 2, options: options, performing: { _, _ in }, { Old.Desk(actorSystem: $0) })
-            #expect(try await again.shards.verify().map(\.entries).reduce(0, +) == 20)
+            #expect(try await again.shards.verifiedStatuses().map(\.entries).reduce(0, +) == 20)
         }
     }
 

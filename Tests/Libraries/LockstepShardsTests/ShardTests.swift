@@ -125,7 +125,7 @@ struct ResizeTests {
                 for count in [6, 1, 3] {
                     try await handles[2].shards.resize(to: count)
                     #expect(try await handles[0].sum(of: names) == 20_000)
-                    let shards = try await handles[0].shards.verify()
+                    let shards = try await handles[0].shards.verifiedStatuses()
                     #expect(shards.map { $0.slots > 0 } == (0..<6).map { $0 < count })
                 }
             }
@@ -161,7 +161,7 @@ struct ResizeTests {
             for _ in 0..<6 { try await accounts.extendNote(of: "long", by: note) }
             try await accounts.shards.resize(to: 1)
             try await accounts.shards.resize(to: 3)
-            #expect(try await accounts.shards.verify().reduce(0) { $0 + $1.entries } == 13)
+            #expect(try await accounts.shards.verifiedStatuses().reduce(0) { $0 + $1.entries } == 13)
             let client = try await connect(to: nodes[0])
             let remote = try await client.shards(Accounts.self, "accounts")
             var calls: [Call<[UInt8]?>] = []

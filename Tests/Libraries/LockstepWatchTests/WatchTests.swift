@@ -60,7 +60,7 @@ extension TestCluster {
     }
 }
 
-extension AsyncSequence where Element == Publication<Int> {
+extension AsyncSequence where Element == Changes<Int>.Element {
     /// Returns the first changes, with nil for a gap.
     func first(_ count: Int) async throws -> [Int?] {
         try await prefix(count).reduce(into: []) { list, news in
@@ -206,8 +206,8 @@ struct WatchTests {
     func timeout() async throws {
         try await withTestCluster(of: 1) { cluster in
             let rooms = try await cluster.host("rooms", shards: 1) { Room(actorSystem: $0) }
-            let answer = try await rooms["a"].shards.within(.seconds(4)).answer(
-                ChangeQuery(owner: "a".digest), mode: .waiting)
+            let follower = try KeyFollower(of: "a", in: rooms["a"].shards)
+            let answer = try await follower.keptChanges(after: nil, waitingUpTo: .seconds(4))
             #expect(answer.changes.isEmpty && !answer.hasLagged)
             #expect(try await waiting(in: rooms, of: cluster) == [0])
         }

@@ -5,7 +5,7 @@ import Testing
 @testable import LockstepFiles
 
 /// Hosts files on all nodes. Each replica is often rebuilt from its own snapshot, and compared with the others.
-func hostFiles(on cluster: TestCluster, durability: Durability = .inMemory) async throws -> [Files] {
+func hostFiles(on cluster: TestCluster, durability: GroupOptions.Durability = .inMemory) async throws -> [Files] {
     var options = GroupOptions(durability: durability)
     options.restoresOneIn = 50
     options.auditInterval = 10

@@ -57,7 +57,7 @@ extension Shop {
     }
 
     /// Returns a cart's changes as server-sent events. The response ends if the watcher has lagged, and must read the cart again.
-    private func events(_ changes: KeyChanges<Cart>) -> Response {
+    private func events(_ changes: Changes<CartChange>) -> Response {
         let body = ResponseBody { writer in
             for try await news in changes.cancelOnGracefulShutdown() {
                 guard case .change(let change, _) = news else { break }

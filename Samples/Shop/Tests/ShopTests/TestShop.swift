@@ -83,7 +83,7 @@ struct TestShop {
     }
 }
 
-extension KeyChanges where Replica.Change == CartChange {
+extension Changes<CartChange> {
     /// Returns the changes up to and including `last`.
     func through(_ last: CartChange) async throws -> [CartChange] {
         var changes: [CartChange] = []

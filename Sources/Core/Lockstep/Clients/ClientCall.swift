@@ -95,7 +95,7 @@ struct ClientQuestion {
 /// A session of this client with a group. Only the client's loop accesses its mutable state, except where noted.
 package final class ClientSession: @unchecked Sendable {
     let group: GroupID
-    let policy: MemberPolicy
+    let policy: Client.MemberPolicy
     /// The actor's schema, encoded.
     let schema: [UInt8]
     /// Receives the group's published changes.
@@ -129,7 +129,7 @@ package final class ClientSession: @unchecked Sendable {
     /// True once the session has ended with ``LockstepError/Code/groupDeleted``. Any task may read it.
     let isOfDeletedGroup = Atomic(false)
 
-    init(_ group: GroupID, _ policy: MemberPolicy, schema: [UInt8], changes: ClientChanges) {
+    init(_ group: GroupID, _ policy: Client.MemberPolicy, schema: [UInt8], changes: ClientChanges) {
         self.group = group
         self.policy = policy
         self.schema = schema

@@ -35,7 +35,7 @@ final class ClientChannel: ClientCalling {
     }
 
     init(
-        _ client: Client, _ group: GroupID, _ schema: ActorSchema, _ policy: MemberPolicy, changesKept: Int,
+        _ client: Client, _ group: GroupID, _ schema: ActorSchema, _ policy: Client.MemberPolicy, changesKept: Int,
         renews: Bool,
         decode: @escaping @Sendable ([UInt8]) throws -> any Sendable
     ) {
@@ -196,7 +196,7 @@ final class ClientChannel: ClientCalling {
         timeout == .max ? nil : now().deadline(after: timeout)
     }
 
-    func outcome(of call: CallID, within timeout: Int64) async throws -> CallOutcome {
+    func outcome(of call: CallID, within timeout: Int64) async throws -> CallID.Outcome {
         try await inSession(within: timeout) { timeout in
             let reply = PendingReply(onCancel: .ends)
             submit(.outcome(of: call), reply, deadline: Self.deadline(timeout))

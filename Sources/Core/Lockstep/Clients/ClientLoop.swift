@@ -324,7 +324,7 @@ package final class ClientLoop: SocketLoop {
         }
         session.turn += 1
         let candidates = able.map { member in
-            MemberPolicy.Candidate(
+            Client.MemberPolicy.Candidate(
                 name: member.name, rank: member.rank, isOnThisHost: map.isOnThisHost(member),
                 distance: map.place(of: member).flatMap { link(at: $0)?.distance })
         }

@@ -1,24 +1,26 @@
-/// The rule that chooses the member that a client calls. If that member cannot be reached, has no majority, or has no
-/// replica of the group, the same rule chooses the next one.
-///
-/// Calls that wait for each other keep their order whatever the policy. The calls of a pipeline keep it with a policy
-/// that stays with a member as long as it lives: ``first``, ``nearest``, ``key(_:)`` and ``named(_:)``.
-public enum MemberPolicy: Sendable, Hashable {
-    /// The member of the lowest rank.
-    case first
-    /// A random member for each call.
-    case random
-    /// The next member in turn for each call.
-    case roundRobin
-    /// A member of this host; if there is none, the one that answered fastest when the client connected with it.
-    case nearest
-    /// The member that a key maps to, the same for all clients. Only a few keys move when members join or leave.
-    case key(String)
-    /// The member of this name, and no other.
-    case named(String)
+extension Client {
+    /// The rule that chooses the member that a client calls. If that member cannot be reached, has no majority, or has no
+    /// replica of the group, the same rule chooses the next one.
+    ///
+    /// Calls that wait for each other keep their order whatever the policy. The calls of a pipeline keep it with a policy
+    /// that stays with a member as long as it lives: ``first``, ``nearest``, ``key(_:)`` and ``named(_:)``.
+    public enum MemberPolicy: Sendable, Hashable {
+        /// The member of the lowest rank.
+        case first
+        /// A random member for each call.
+        case random
+        /// The next member in turn for each call.
+        case roundRobin
+        /// A member of this host; if there is none, the one that answered fastest when the client connected with it.
+        case nearest
+        /// The member that a key maps to, the same for all clients. Only a few keys move when members join or leave.
+        case key(String)
+        /// The member of this name, and no other.
+        case named(String)
+    }
 }
 
-extension MemberPolicy {
+extension Client.MemberPolicy {
     /// True if the updates of a pipeline run in the order in which they were begun.
     public var keepsOrder: Bool { self != .random && self != .roundRobin }
 
@@ -57,6 +59,6 @@ extension MemberPolicy {
     }
 }
 
-extension MemberPolicy.Candidate {
+extension Client.MemberPolicy.Candidate {
     fileprivate var nearness: (Int, Int64, Int) { (isOnThisHost ? 0 : 1, distance ?? .max, rank) }
 }

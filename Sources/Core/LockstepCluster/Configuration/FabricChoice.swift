@@ -44,7 +44,7 @@ public enum FabricChoice: Sendable, Hashable {
         ///
         /// The package's trait `TLS` is needed: in a program that was built without it, nodes of several hosts and their
         /// clients have to ask for ``plaintext`` by name.
-        case tls(NodeCertificate = .ofThisHost)
+        case tls(Certificate = .ofThisHost)
         /// No protection: nodes still have to prove that they know the cluster's key, but an attacker who can read or
         /// change network traffic can read or change their messages. For networks that are yours alone.
         case plaintext

@@ -8,7 +8,7 @@ package protocol StreamNetwork: AnyObject, Sendable {
     /// - Throws: ``LockstepError/Code/invalidConfiguration`` if a file is missing or wrong, or if the program was built
     ///   without TLS.
     func credentials(
-        _ files: NodeCertificate.Files, of node: NodeIdentity, logger: Logger
+        _ files: FabricChoice.Certificate.Files, of node: NodeIdentity, logger: Logger
     ) throws(LockstepError) -> any StreamCredentials
 
     /// Listens at an address. `take` receives each connection that has stated its purpose, and returns false to end it.

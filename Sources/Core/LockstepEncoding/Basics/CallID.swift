@@ -1,5 +1,18 @@
 /// The identity of an update, by which any member or client can ask for its outcome: ``ActorHandle/outcome(of:)``.
 public struct CallID: Sendable, Hashable, Codable, CustomStringConvertible {
+    /// The fate of an update.
+    public enum Outcome: Sendable, Hashable, Codable {
+        /// The call has been executed here, and is or will be on every member that stays.
+        case executed
+        /// The call is still in progress.
+        case pending
+        /// The call was not executed and will not be, so it is safe to make the call again.
+        case notExecuted
+        /// The group cannot tell: the call was sent too long ago, its client's session has ended, the group stopped
+        /// before the call arrived, or a shard may have passed the call on.
+        case unknown
+    }
+
     package enum Origin: Hashable, Codable {
         case member(MessageID)
         /// The update with a number in a client's session.
@@ -56,17 +69,4 @@ package struct MessageID: Sendable, Hashable, Codable {
         self.sender = sender
         self.number = number
     }
-}
-
-/// The fate of an update.
-public enum CallOutcome: Sendable, Hashable, Codable {
-    /// The call has been executed here, and is or will be on every member that stays.
-    case executed
-    /// The call is still in progress.
-    case pending
-    /// The call was not executed and will not be, so it is safe to make the call again.
-    case notExecuted
-    /// The group cannot tell: the call was sent too long ago, its client's session has ended, the group stopped
-    /// before the call arrived, or a shard may have passed the call on.
-    case unknown
 }

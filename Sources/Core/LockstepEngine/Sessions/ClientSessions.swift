@@ -173,7 +173,7 @@ package struct ClientSessions {
     }
 
     /// Returns the outcome of an update that its client has given up. If it has not run yet, it never does.
-    mutating func withdraw(_ sequence: UInt64, of key: SessionKey) -> CallOutcome {
+    mutating func withdraw(_ sequence: UInt64, of key: SessionKey) -> CallID.Outcome {
         sessions[key]?.withdraw(sequence) ?? .unknown
     }
 
@@ -289,7 +289,7 @@ extension ClientSessions.Session {
         if sequence < .max { omitted.insert(RangeSet(sequence..<sequence + 1), settled: settled) }
     }
 
-    fileprivate mutating func withdraw(_ sequence: UInt64) -> CallOutcome {
+    fileprivate mutating func withdraw(_ sequence: UInt64) -> CallID.Outcome {
         if sequence < omitted.forgottenBelow { return .unknown }
         if omitted.contains(sequence) { return .notExecuted }
         if sequence < settled || outcomes[sequence] != nil { return .executed }

@@ -13,13 +13,13 @@
         private static let warningDays = 30
 
         let node: NodeIdentity
-        let files: NodeCertificate.Files
+        let files: FabricChoice.Certificate.Files
         let own: PeerCertificate
         let context: NIOSSLContext
         let validUntil: Int
 
         /// - Throws: ``LockstepError/Code/invalidConfiguration``, naming the file and the problem.
-        init(_ files: NodeCertificate.Files, of node: NodeIdentity, logger: Logger) throws(LockstepError) {
+        init(_ files: FabricChoice.Certificate.Files, of node: NodeIdentity, logger: Logger) throws(LockstepError) {
             try self.init(reading: files, of: node)
             try check()
             try rehearse()
@@ -27,7 +27,7 @@
         }
 
         /// Reads the files without checking the certificate's contents.
-        init(reading files: NodeCertificate.Files, of node: NodeIdentity) throws(LockstepError) {
+        init(reading files: FabricChoice.Certificate.Files, of node: NodeIdentity) throws(LockstepError) {
             self.node = node
             self.files = files
             let authorities = try Self.certificates(PEMFile(what: "The authority's certificate", path: files.authority))

@@ -13,7 +13,7 @@ package final class SimulatedProcess: Environment {
         var threads: [SimulatedThread] = []
         var alarms: [Alarm] = []
         var hasEnded = false
-        var random: UpdateRandom
+        var random: UpdateContext.Random
     }
 
     /// A piece of a task, as the Swift runtime represents it.
@@ -33,7 +33,7 @@ package final class SimulatedProcess: Environment {
 
     /// - Parameter seed: Decides the random numbers of the process.
     package init(seed: UInt64) {
-        state = Mutex(State(random: UpdateRandom(seed: seed)))
+        state = Mutex(State(random: UpdateContext.Random(seed: seed)))
         self.seed = seed
         _ = Self.takesJobs
     }

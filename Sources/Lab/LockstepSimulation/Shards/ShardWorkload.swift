@@ -321,7 +321,7 @@ private final class ShardProgram: Program, @unchecked Sendable {
     private func askForOutcome(of call: CallID, numbered number: UInt64, _ handle: some ChronicleHandle) {
         Task {
             await reportingErrors {
-                var outcome = CallOutcome.pending
+                var outcome = CallID.Outcome.pending
                 while isAlive, outcome == .pending {
                     try await sleep(for: .milliseconds(20))
                     outcome = try await handle.within(.seconds(1)).shards.outcome(of: call)
@@ -361,7 +361,7 @@ private final class ShardProgram: Program, @unchecked Sendable {
         do {
             try await handle.shards.resize(to: handle.shards.count)
             try await read(ShardWorkload.keys, handle)
-            let shards = try await handle.shards.verify()
+            let shards = try await handle.shards.verifiedStatuses()
             guard isAlive, shards.allSatisfy({ $0.heldSlots == 0 }), shards.reduce(0, { $0 + $1.slots }) == 16_384
             else { return }
             guard book.firstMissing == nil else { return }

@@ -52,9 +52,9 @@ final class PendingRequests: Sendable {
 
     /// Starts reading the coordinator's changes, unless already started.
     func beginReading() {
-        let changes = state.withLock { state -> Changes<Coordinator>? in
+        let changes = state.withLock { state -> Changes<Coordinator.Change>? in
             defer { state.isReading = true }
-            return state.isReading ? nil : coordinator.group.changes.inThisIncarnation
+            return state.isReading ? nil : coordinator.group.changesInThisIncarnation
         }
         guard let changes else { return }
         // The task must not retain the requests: a client that is no longer referenced ends its session.
@@ -74,7 +74,7 @@ final class PendingRequests: Sendable {
     /// Notes that the coordinator has answered a request, which has to wait.
     func noteQueued(_ ticket: Ticket) { beginChecking { $0.unanswered.remove(ticket.number) } }
 
-    private func take(_ news: Publication<Coordinator.Change>) {
+    private func take(_ news: Changes<Coordinator.Change>.Element) {
         switch news {
         case .change(.admitted(let tickets, let token), _): end(tickets) { _ in .success(token) }
         case .change(.broken(let tickets), _): end(tickets) { .failure(LockstepError.broken($0.key)) }

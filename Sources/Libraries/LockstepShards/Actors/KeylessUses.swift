@@ -6,7 +6,7 @@ extension Client {
     @_documentation(visibility: internal)
     @available(*, deprecated, message: "an actor by key has shards; use 'shards(_:_:)'")
     public func group<Replica: KeyedActor>(
-        _ type: Replica.Type, _ group: GroupID, through policy: MemberPolicy = .first
+        _ type: Replica.Type, _ group: GroupID, through policy: Client.MemberPolicy = .first
     )
         async throws -> Replica.Sharded
     {

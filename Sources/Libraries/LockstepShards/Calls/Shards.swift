@@ -160,7 +160,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     /// client must ask within five seconds, because it then closes an idle session with the shard.
     ///
     /// - Throws: `invalid` for the call of a group, or a `LockstepError` if the shard cannot be asked. It is safe to ask again.
-    public func outcome(of call: CallID) async throws -> CallOutcome {
+    public func outcome(of call: CallID) async throws -> CallID.Outcome {
         try checkPresent()
         guard let route = call.route, (0..<(try await groupCount)).contains(route.shard) else {
             throw LockstepError(
@@ -193,10 +193,11 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
 
     /// Checks that each slot has exactly one owner, and that no message between two shards was lost. Calls go on meanwhile.
     ///
-    /// - Returns: The state of each shard, by index.
     /// - Throws: `shardsInconsistent`, or `groupSuspended` if a shard does not answer.
-    @discardableResult
-    public func verify() async throws -> [ShardStatus] {
+    public func verify() async throws { _ = try await verifiedStatuses() }
+
+    /// Makes the checks of ``verify()``, and returns the state of each shard, by index.
+    package func verifiedStatuses() async throws -> [ShardStatus] {
         try await groups.withControl(within: timeout) { try await $0.verify() }
     }
 

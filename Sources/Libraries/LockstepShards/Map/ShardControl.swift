@@ -1,13 +1,13 @@
-/// The state of one shard, as ``Shards/verify()`` has found it.
-public struct ShardStatus: Sendable, Codable, Hashable {
+/// The state of one shard, as a check of all shards has found it.
+package struct ShardStatus: Sendable, Codable, Hashable {
     /// The shard's index. Its group has the name of the actor's group, a slash, and this number.
-    public let index: Int
+    package let index: Int
     /// The number of slots that the shard owns.
-    public let slots: Int
+    package let slots: Int
     /// The number of entries in all keyed maps of the shard.
-    public let entries: Int
+    package let entries: Int
     /// The number of slots whose calls wait, for an update of several shards or for a move.
-    public let heldSlots: Int
+    package let heldSlots: Int
 }
 
 /// The operations on all shards of an actor that need no knowledge of its type.

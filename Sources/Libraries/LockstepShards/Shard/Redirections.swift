@@ -39,7 +39,7 @@ struct Redirections {
 
 extension ShardUpdate {
     /// Returns the outcome of a task's update whose message has run.
-    func outcome(of call: CallID) -> CallOutcome {
+    func outcome(of call: CallID) -> CallID.Outcome {
         guard case .ticket(let ticket) = call.origin else {
             return shard.work.redirections.mayInclude(call) ? .unknown : .executed
         }

@@ -1,5 +1,5 @@
 import FoundationEssentials
-import LockstepShards
+@_spi(Services) import LockstepShards
 import Logging
 
 /// The replicated state of one workflow: its input, the outcomes of its steps, and the step for which it waits.

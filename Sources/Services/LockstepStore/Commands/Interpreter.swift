@@ -30,7 +30,7 @@ final class Interpreter {
     @exclusivity(unchecked) var response = Response()
     @exclusivity(unchecked) private(set) var request = Request([])
     @exclusivity(unchecked) var table = Interpreter.table
-    @exclusivity(unchecked) var random = UpdateRandom(seed: 0)
+    @exclusivity(unchecked) var random = UpdateContext.Random(seed: 0)
     /// Nil only between two calls.
     @exclusivity(unchecked) private(set) var local: LocalKeys!
     /// True if the call has the present state of all keys and scripts, so that no command needs a check.
@@ -61,7 +61,7 @@ final class Interpreter {
     func run(_ requests: [Request], _ mode: Mode, _ local: LocalKeys, seed: UInt64) -> [Response] {
         self.local = local
         hasEverything = local.containsAll && local.shardIndex == 0 && !local.passesUpdates
-        random = UpdateRandom(seed: seed)
+        random = UpdateContext.Random(seed: seed)
         isAtMemoryLimit = if case .updateAtMemoryLimit = mode { true } else { false }
         defer {
             self.local = nil

@@ -85,7 +85,7 @@ package final class LocalReader {
         keys.time = time
         finish()
         keys.work = 0
-        interpreter.random = UpdateRandom(seed: Reading(at: keys.time).seed)
+        interpreter.random = UpdateContext.Random(seed: Reading(at: keys.time).seed)
         swap(&reply, &interpreter.reply)
         defer {
             swap(&reply, &interpreter.reply)

@@ -69,7 +69,7 @@ public struct Watch: AsyncSequence, Sendable {
     }
 
     fileprivate let namespace: Namespace
-    fileprivate let changes: Changes<Feed>
+    fileprivate let changes: Changes<Feed.Change>
     fileprivate let subscription: Settings.Subscription
     fileprivate let registration: Registration
 
@@ -81,7 +81,7 @@ public struct Watch: AsyncSequence, Sendable {
     /// An iterator over the events of a watch.
     public struct Iterator: AsyncIteratorProtocol {
         fileprivate let watch: Watch
-        fileprivate var changes: Changes<Feed>.Iterator
+        fileprivate var changes: Changes<Feed.Change>.Iterator
 
         /// Waits for the next event. Never returns nil.
         ///

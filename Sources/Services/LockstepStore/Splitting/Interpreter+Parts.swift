@@ -54,7 +54,7 @@ extension Interpreter {
 
     private func run(_ part: [UInt8], in slot: Int, _ header: SplitRequest.Header) -> SplitRequest.Report {
         begin(header.request)
-        random = UpdateRandom(seed: StableHash.mix(header.seed, UInt64(slot)))
+        random = UpdateContext.Random(seed: StableHash.mix(header.seed, UInt64(slot)))
         isNested = header.isNested
         defer { isNested = false }
         var report = SplitRequest.Report()

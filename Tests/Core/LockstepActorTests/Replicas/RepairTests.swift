@@ -66,7 +66,7 @@ extension Raffle.Handle {
 @Suite("Replicas that differ", .timeLimit(.minutes(2)))
 struct RepairTests {
     private func host(
-        _ lots: [Int], on nodes: [Node], _ durability: Durability = .everyMember,
+        _ lots: [Int], on nodes: [Node], _ durability: GroupOptions.Durability = .everyMember,
         placement: ReplicaPlacement = .everyone,
         configure: (inout GroupOptions) -> Void = { _ in }
     ) async throws -> [Raffle.Handle] {
@@ -91,8 +91,8 @@ struct RepairTests {
 
     @Test(
         "A replica in the minority keeps its state as evidence, and is refilled",
-        arguments: [Durability.inMemory, .everyMember], ["inline", "thread", "three", "custom", "silent"])
-    func minority(durability: Durability, variant: String) async throws {
+        arguments: [GroupOptions.Durability.inMemory, .everyMember], ["inline", "thread", "three", "custom", "silent"])
+    func minority(durability: GroupOptions.Durability, variant: String) async throws {
         try await DurableCluster.with { cluster in
             let nodes = try await cluster.start("abc")
             let placements: [String: ReplicaPlacement] = [
@@ -149,8 +149,8 @@ struct RepairTests {
 
     @Test(
         "Without a majority, all calls fail until an operator chooses a replica",
-        arguments: [Durability.inMemory, .everyMember])
-    func noMajority(durability: Durability) async throws {
+        arguments: [GroupOptions.Durability.inMemory, .everyMember])
+    func noMajority(durability: GroupOptions.Durability) async throws {
         try await DurableCluster.with { cluster in
             let nodes = try await cluster.start("abc")
             let raffles = try await host([1, 2, 3], on: nodes, durability)

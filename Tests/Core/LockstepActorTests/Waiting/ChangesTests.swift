@@ -22,7 +22,7 @@ distributed actor Megaphone {
 
 @Suite("Published changes", .timeLimit(.minutes(2)))
 struct ChangesTests {
-    private typealias News = Publication<Beacon.Change>
+    private typealias News = Changes<Beacon.Change>.Element
 
     private func keeping(_ count: Int) -> GroupOptions {
         var options = GroupOptions()

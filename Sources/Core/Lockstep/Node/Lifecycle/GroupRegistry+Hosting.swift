@@ -1,5 +1,5 @@
 import CLockstep
-@_spi(RawGroups) import LockstepEngine
+@_spi(RawGroups) @_spi(Services) import LockstepEngine
 import LockstepLog
 import LockstepProtocol
 import Logging

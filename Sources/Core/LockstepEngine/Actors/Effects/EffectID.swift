@@ -72,6 +72,7 @@ public struct EffectFailure: Sendable, Hashable, Codable, CustomStringConvertibl
 }
 
 /// The result of a call of another group.
+@_spi(Services)
 public struct EffectResult: Sendable {
     /// The identifier that the call returned when an update left it.
     public let id: EffectID

@@ -9,6 +9,8 @@
 ///
 /// A handle can be an argument, a result or a variable of an actor. Only the actor's name and key are stored, and a decoded handle belongs to
 /// the node or the client that has received it. An update cannot await a handle, so it writes `call(cart).add(line)`. See <doc:Handles>.
+///
+/// The handle of an actor without a key also has its ``Group`` as `group`, and the handle of an actor by key has its `key`.
 public protocol ActorHandle: ActorNaming {
     /// The type of the actor.
     associatedtype Replica: ReplicatedActor
@@ -42,7 +44,11 @@ public protocol ActorHandle: ActorNaming {
     /// ```
     ///
     /// - Throws: A ``LockstepError`` if the actor cannot be asked. It is safe to ask again.
-    func outcome(of call: CallID) async throws -> CallOutcome
+    func outcome(of call: CallID) async throws -> CallID.Outcome
+
+    /// The means to wait for the actor and to read its changes. It throws for a handle that cannot call, or that shows the past.
+    @_documentation(visibility: internal)
+    var lockstepFollower: AnyActorFollower<Replica.Change> { get throws }
 }
 
 extension ActorHandle {
@@ -51,7 +57,7 @@ extension ActorHandle {
     public static var namedType: Any.Type { Replica.self }
 }
 
-extension ReplicatedHandle {
+extension ActorHandle where Self: ReplicatedHandle {
     /// Names a group, which need not exist yet, for the calls that updates leave.
     ///
     /// ```swift
@@ -62,7 +68,9 @@ extension ReplicatedHandle {
     ///
     /// Such a handle belongs to no node or client, so a task that awaits its methods gets ``LockstepError/Code/notMember``.
     public init(named name: GroupID) { self.init(Group(named: name, in: nil)) }
+}
 
+extension ReplicatedHandle {
     /// Decodes a handle, which belongs to the node or the client that decodes it.
     ///
     /// A decoder of your own, such as a `JSONDecoder`, needs the `actorSystem` of a node or a client in `userInfo[.actorSystemKey]`.
@@ -78,7 +86,7 @@ extension ReplicatedHandle {
     public var actorName: any ActorName { actorID }
 
     /// Returns the outcome of an update of this group: see ``Group/outcome(of:)``.
-    public func outcome(of call: CallID) async throws -> CallOutcome { try await group.outcome(of: call) }
+    public func outcome(of call: CallID) async throws -> CallID.Outcome { try await group.outcome(of: call) }
 }
 
 extension ReplicatedActor {

@@ -58,28 +58,6 @@ extension Call where Value: Sendable {
         }
     }
 
-    /// The version and the time of a durable group's update. The property waits like ``value``.
-    ///
-    /// ```swift
-    /// let receipt = try await inventory.pipeline.receive(5, of: "bolt").receipt
-    /// let before = try await inventory.at(version: receipt.version - 1).quantity(of: "bolt")
-    /// ```
-    ///
-    /// - Throws: The errors of ``value``, or ``LockstepError/Code/unsupported`` without a local replica, for a group in memory and for a
-    ///   call by key.
-    public nonisolated(nonsending) var receipt: UpdateReceipt {
-        get async throws {
-            _ = try await value
-            guard case .member(let queue) = way, queue.clock != nil, reply.receipt.version > 0 else {
-                throw LockstepError(
-                    .unsupported,
-                    "The update has run, but `receipt` is available only on a node with a replica, for a durable group that has no shards. Let the method return `context.version` and `context.now`."
-                )
-            }
-            return reply.receipt
-        }
-    }
-
     /// True if the reply holds the result itself, instead of a client's answer.
     @usableFromInline var hasOwnResult: Bool {
         if case .client = way { false } else { true }

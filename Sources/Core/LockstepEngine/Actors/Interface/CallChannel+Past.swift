@@ -32,18 +32,20 @@ extension CallChannel {
         ) {}
     }
 
+    /// Returns the version and the time of the last update that the live replica has run.
+    func lastUpdate(_ consistency: Consistency, deadline: Int64) async throws -> UpdateReceipt {
+        let waiter = StateWaiter { actor, reply in
+            if let actor = actor as? any ReplicatedActor { reply.succeed(actor.lastReceipt) }
+        }
+        try await look(waiter, consistency, deadline: deadline)
+        return try waiter.reply.outcome()
+    }
+
     /// Waits until the live replica has run all updates before a point. They are committed then, and on this node's disk.
     private func waitUntilStable(_ point: PastPoint, _ clock: HybridClock, deadline: Int64)
         async throws
     {
-        func lastUpdate(_ consistency: Consistency) async throws -> UpdateReceipt {
-            let waiter = StateWaiter { actor, reply in
-                if let actor = actor as? any ReplicatedActor { reply.succeed(actor.lastReceipt) }
-            }
-            try await look(waiter, consistency, deadline: deadline)
-            return try waiter.reply.outcome()
-        }
-        if try await point.isStable(after: lastUpdate(.local)) { return }
+        if try await point.isStable(after: lastUpdate(.local, deadline: deadline)) { return }
         if case .time(let time) = point, case let pause = time - clock.present, pause > .zero {
             guard pause.deadline < deadline else {
                 throw LockstepError(
@@ -52,7 +54,7 @@ extension CallChannel {
             }
             try await sleep(for: pause)
         }
-        let last = try await lastUpdate(.linearizable)
+        let last = try await lastUpdate(.linearizable, deadline: deadline)
         if point.isStable(after: last) { return }
         guard case .time(let time) = point else {
             throw LockstepError(

@@ -56,7 +56,7 @@ package protocol ClientCalling: AnyObject, Sendable {
     ) async throws -> [MemberAnswer]
 
     /// Asks a member for the outcome of an update.
-    func outcome(of call: CallID, within timeout: Int64) async throws -> CallOutcome
+    func outcome(of call: CallID, within timeout: Int64) async throws -> CallID.Outcome
 
     /// Returns the feed of changes that the group publishes after `cursor`, or from now on if that is nil.
     func watch(after cursor: ChangeCursor?) -> ChangeFeed

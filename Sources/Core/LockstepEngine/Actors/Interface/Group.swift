@@ -165,7 +165,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     /// knows its members' updates for 64 views, and a client's while the session lasts, back to the last 1,024 that did not run.
     ///
     /// - Throws: A ``LockstepError`` if the group cannot be asked. It is safe to ask again.
-    public func outcome(of call: CallID) async throws -> CallOutcome {
+    public func outcome(of call: CallID) async throws -> CallID.Outcome {
         guard call.route == nil else {
             throw LockstepError(.invalid, "The call \(call) was a call by key. Ask the handle of its key.")
         }

@@ -226,6 +226,7 @@ where ActorSystem == LockstepSystem {
 }
 
 /// The ``ActorHandle`` of an actor without a key: the type `Handle` that ``Replicated(level:)`` adds to the actor.
+@_documentation(visibility: internal)
 public protocol ReplicatedHandle: ActorHandle {
     /// The actor whose group this calls.
     associatedtype Replica

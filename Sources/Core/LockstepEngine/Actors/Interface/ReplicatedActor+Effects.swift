@@ -53,8 +53,8 @@ extension ReplicatedActor {
     /// call(accounts[payee]).deposit(amount)
     /// ```
     ///
-    /// The result is not awaited. If the call throws there, ``effectFailed(_:)`` is called here; a ``ResultAware`` actor also gets
-    /// the result. Only an update may leave a call. Inside an actor, a handle is only a name and a key, so the call has no time limit.
+    /// The result is not awaited. If the call throws there, ``effectFailed(_:)`` is called here. To use
+    /// the result, write a workflow. Only an update may leave a call. Inside an actor, a handle is only a name and a key, so the call has no time limit.
     public func call<Target: ActorHandle>(_ target: Target) -> Target.Replica.Deferred {
         let id = target.actorID
         return Target.Replica.Deferred(

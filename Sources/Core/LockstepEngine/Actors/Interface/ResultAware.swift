@@ -1,4 +1,4 @@
-/// A replicated actor that gets the results of its calls of other groups.
+/// A replicated actor that gets the results of its calls of other groups. Programs await such results in a workflow, which is built on this protocol.
 ///
 /// ```swift
 /// @Replicated
@@ -15,6 +15,7 @@
 ///     }
 /// }
 /// ```
+@_spi(Services)
 public protocol ResultAware: ReplicatedActor {
     /// Handles a call of another group that has returned. The method runs as an update, once for each such call.
     func effectSucceeded(_ result: EffectResult)

@@ -1,9 +1,9 @@
 import Synchronization
 
 /// Takes the one query that the closure of `watch` or `wait` may make.
-package final class SingleQuery<Note: Sendable>: CallInterceptor {
+final class SingleQuery<Note: Sendable>: CallInterceptor {
     /// Returns the encoded result of a query, and a note for the caller of ``run(_:)``.
-    package typealias Ask = @Sendable (InterceptedCall) async throws -> (result: [UInt8], note: Note)
+    typealias Ask = @Sendable (InterceptedCall) async throws -> (result: [UInt8], note: Note)
 
     private enum State {
         case unused
@@ -21,7 +21,7 @@ package final class SingleQuery<Note: Sendable>: CallInterceptor {
     /// - Parameters:
     ///   - operation: The name of the method that has got the closure.
     ///   - key: The position of the actor's key; nil for a group.
-    package init(for operation: String, of actor: GroupID, key: UInt64?, ask: @escaping Ask) {
+    init(for operation: String, of actor: GroupID, key: UInt64?, ask: @escaping Ask) {
         self.operation = operation
         self.actor = actor
         self.key = key
@@ -31,7 +31,7 @@ package final class SingleQuery<Note: Sendable>: CallInterceptor {
     /// Returns the result of `body`, and the note of the query that `body` has made.
     ///
     /// - Throws: The error of the query, also if `body` has caught that error.
-    package nonisolated(nonsending) func run<Value>(_ body: nonisolated(nonsending) () async throws -> Value)
+    nonisolated(nonsending) func run<Value>(_ body: nonisolated(nonsending) () async throws -> Value)
         async throws -> (Value, Note)
     {
         try CallInterception.checkAbsence()
@@ -43,7 +43,7 @@ package final class SingleQuery<Note: Sendable>: CallInterceptor {
         }
     }
 
-    package func result<Value: Codable & Sendable>(
+    func result<Value: Codable & Sendable>(
         of call: InterceptedCall, ask _: @escaping @Sendable () async throws -> Value
     ) async throws -> Value {
         let isOfActor = call.actor == actor && (key == nil || call.keys.first == key)
@@ -59,24 +59,10 @@ package final class SingleQuery<Note: Sendable>: CallInterceptor {
         }
     }
 
-    package var refusal: LockstepError {
+    var refusal: LockstepError {
         LockstepError(
             .invalid,
             "The closure of `\(operation)` must await exactly one query of its own actor in \"\(actor)\". Let one query return all that the closure needs."
         )
-    }
-}
-
-extension SingleQuery<ChangeCursor> {
-    /// Takes the query with which a watch begins, and notes its cursor.
-    ///
-    /// - Parameter ask: Returns the encoded ``QuerySnapshot`` of a query.
-    package static func snapshot(
-        of actor: GroupID, key: UInt64?, ask: @escaping @Sendable (InterceptedCall) async throws -> [UInt8]
-    ) -> SingleQuery {
-        SingleQuery(for: "watch", of: actor, key: key) { call in
-            let snapshot: QuerySnapshot = try WireReader.value(in: await ask(call))
-            return (snapshot.result, snapshot.cursor)
-        }
     }
 }

@@ -25,7 +25,7 @@ public struct UpdateContext: Sendable {
     /// The value is nil until the group has begun its first history, as in the actor's initializer.
     public internal(set) var history: HistoryID? { didSet { seedView() } }
     /// Random numbers that are the same on every replica.
-    public var random = UpdateRandom(seed: 0)
+    public var random = Random(seed: 0)
     /// The session of the client that called; nil if a member did.
     public internal(set) var client: SessionKey?
     /// The member that made the call; for a client, the member that it called through.
@@ -97,7 +97,7 @@ public struct UpdateContext: Sendable {
         version += 1
         client = nil
         self.callerPlace = callerPlace
-        random = UpdateRandom(seed: StableHash.mix(viewSeed, position))
+        random = Random(seed: StableHash.mix(viewSeed, position))
     }
 
     /// Sets the context for a view change: an update that precedes all updates of the new view.
@@ -110,7 +110,7 @@ public struct UpdateContext: Sendable {
         client = nil
         self.callerPlace = callerPlace
         // A query may draw numbers for its own use.
-        random = UpdateRandom(seed: StableHash.mix(groupSeed, version))
+        random = Random(seed: StableHash.mix(groupSeed, version))
     }
 }
 

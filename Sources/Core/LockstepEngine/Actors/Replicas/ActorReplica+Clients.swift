@@ -56,7 +56,7 @@ extension ActorReplica {
         let version = system.version
         var ended: SessionKey?
         var caller: SessionCaller?
-        var outcome: CallOutcome?
+        var outcome: CallID.Outcome?
         let failure: LockstepError? = system.withEffects { effects in
             switch record {
             case .open(let nonce, let timeout, let caller):

@@ -44,7 +44,7 @@ extension ActorReplica {
         instance.noteChange()
     }
 
-    func outcome(of call: MessageID, isOver: Bool) -> CallOutcome {
+    func outcome(of call: MessageID, isOver: Bool) -> CallID.Outcome {
         guard !system.isReplaying else { return .unknown }
         switch history.value.trace(call) {
         case .ended(let outcome):

@@ -366,7 +366,7 @@ private struct Restoring {
     let oneIn: UInt64
     private(set) var isDue = false
     var failure: (any Error)?
-    private var random = UpdateRandom(seed: 1)
+    private var random = UpdateContext.Random(seed: 1)
 
     init(oneIn: Int) { self.oneIn = UInt64(oneIn) }
 

@@ -22,7 +22,7 @@ struct CallHistory {
 
     /// The result of looking up a call.
     enum Trace {
-        case ended(CallOutcome)
+        case ended(CallID.Outcome)
         /// The call belongs to the present view, under this ID.
         case goesOn(MessageID)
     }

@@ -77,9 +77,6 @@ final class ReplicaLog<Actor: ReplicatedActor>: LogRunner {
                 continue
             }
             let isAwaited = next < callers.count && callers[next].number == index
-            if isAwaited, case .reply(let reply) = callers[next].waiting {
-                reply.receipt = system.receipt.next(stamp: entry.time)
-            }
             // The index seeds the update's random numbers: positions and view numbers begin anew with each cluster.
             replica.run(
                 OrderedMulticast.Message(sender: entry.sender, position: index, payload: entry.payload),

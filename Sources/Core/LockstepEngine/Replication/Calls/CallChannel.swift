@@ -280,7 +280,7 @@ package final class CallChannel: Sendable {
     }
 
     /// Returns the outcome of an update of any member or client.
-    package func outcome(of call: CallID, within timeout: Int64 = .max) async throws -> CallOutcome {
+    package func outcome(of call: CallID, within timeout: Int64 = .max) async throws -> CallID.Outcome {
         switch call.origin {
         case .ticket: return .unknown
         case .member(let message):

@@ -10,7 +10,7 @@ package protocol ActorReplicaState: ReplicaState {
     var restoringFailure: (any Error)? { get }
 
     /// Returns the outcome of any member's call; `isOver` is true if the group delivers nothing more.
-    func outcome(of call: MessageID, isOver: Bool) -> CallOutcome
+    func outcome(of call: MessageID, isOver: Bool) -> CallID.Outcome
 
     /// Captures the current state, and returns a closure that hashes it on any thread. Equal states have equal hashes.
     func captureHash() -> @Sendable () -> StateHasher

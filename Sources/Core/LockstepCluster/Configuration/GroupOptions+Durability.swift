@@ -1,14 +1,14 @@
-/// The choice of whether a group's state outlives its processes.
-public enum Durability: Sendable, Hashable {
-    /// The state ends with the group's last replica.
-    case inMemory
-    /// An update runs when it is on the disk of every voting replica, so no crash takes back a result. The node needs a
-    /// ``NodeConfiguration/dataDirectory``. The group needs replicas on a majority of its voters, unless it has
-    /// ``GroupOptions/shrinksBelowMajority``.
-    case everyMember
-}
-
 extension GroupOptions {
+    /// The choice of whether a group's state outlives its processes.
+    public enum Durability: Sendable, Hashable {
+        /// The state ends with the group's last replica.
+        case inMemory
+        /// An update runs when it is on the disk of every voting replica, so no crash takes back a result. The node needs a
+        /// ``NodeConfiguration/dataDirectory``. The group needs replicas on a majority of its voters, unless it has
+        /// ``GroupOptions/shrinksBelowMajority``.
+        case everyMember
+    }
+
     /// The snapshots that a node takes of a durable group. A restart loads the last one, and runs the later updates again.
     public struct SnapshotPolicy: Sendable, Hashable {
         /// A snapshot is due when the node's log has grown by this many bytes. Large snapshots wait longer, so that the snapshots of all
