@@ -43,6 +43,13 @@ extension MacroDiagnostic {
                 + "the result with an update, or call another group with 'call(_:)'")
     }
 
+    static func handleOption(_ token: TokenSyntax) -> MacroDiagnostic {
+        MacroDiagnostic(
+            "handle-option", at: token,
+            "'\(token.text)' applies only to the calls that a task awaits, and the call of an update waits until it has "
+                + "run; remove it, and set a timer to give up after a while")
+    }
+
     static func lock(_ token: TokenSyntax) -> MacroDiagnostic {
         MacroDiagnostic(
             "lock", at: token,

@@ -28,6 +28,7 @@ final class UpdateVisitor: SyntaxVisitor {
         if runsOnOne {
             checkEffect(node)
         } else {
+            checkHandleOptions(node)
             checkDraw(node)
             checkCopy(node)
             checkTies(node)
@@ -91,6 +92,16 @@ extension UpdateVisitor {
             call.arguments.first?.label == nil || token.text == "timer", !names.isTaken(token.text)
         else { return }
         diagnostics.append(.effect(token, inMarked: mark ?? ""))
+    }
+
+    /// Checks that the handle of a call that an update leaves has none of the options of awaited calls.
+    private func checkHandleOptions(_ call: FunctionCallExprSyntax) {
+        guard call.nameOfOwnMethod?.text == "call", !names.isTaken("call"),
+            let handle = call.arguments.first?.expression.as(FunctionCallExprSyntax.self),
+            let option = handle.calledExpression.as(MemberAccessExprSyntax.self), option.base?.isSelf == false,
+            ["at", "reading", "within"].contains(option.declName.baseName.text)
+        else { return }
+        diagnostics.append(.handleOption(option.declName.baseName))
     }
 
     /// Checks that random numbers come from an explicit generator.

@@ -97,7 +97,9 @@ public struct Election: Sendable {
             /// The version up to which the reader knows everything; nil before the first look.
             private var known: UInt64?
 
-            fileprivate init(office: String, coordinator: Coordinator.Handle, changes: Changes<Coordinator.Change>.Iterator) {
+            fileprivate init(
+                office: String, coordinator: Coordinator.Handle, changes: Changes<Coordinator.Change>.Iterator
+            ) {
                 self.office = office
                 self.coordinator = coordinator
                 self.changes = changes

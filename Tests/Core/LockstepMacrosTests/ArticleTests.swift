@@ -12,7 +12,7 @@ struct Example: Sendable, CustomTestStringConvertible {
         try [
             "WritingReplicatedActors.md", "Determinism.md", "EffectsAndTimers.md", "Evolution.md", "MembersAndViews.md",
             "WaitingForChanges.md", "Clients.md", "Failures.md", "DurableGroups.md", "ModelingData.md",
-            "LargeValues.md",
+            "LargeValues.md", "Handles.md",
         ].map { try Article($0, of: "Core/Lockstep") }
             + [
                 "LockstepCoordination.md", "LocksAndSemaphores.md", "BarriersAndLatches.md", "Elections.md",

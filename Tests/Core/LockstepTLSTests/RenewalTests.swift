@@ -56,7 +56,8 @@ struct RenewalTests {
             let later = try TestCertificates(of: cluster.name)
             let used = try former.files("a")
             let renewed = try later.files("a", until: 5)
-            let own = FabricChoice.Certificate.files(certificate: used.certificate, key: used.key, authority: used.authority)
+            let own = FabricChoice.Certificate.files(
+                certificate: used.certificate, key: used.key, authority: used.authority)
             cluster.security = { name in name == "a" ? .tls(own) : later.security(name) }
             let first = try await cluster.join("a")
             let moves = [

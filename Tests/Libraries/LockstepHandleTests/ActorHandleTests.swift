@@ -84,6 +84,38 @@ distributed actor AlarmClock {
     @Query distributed func ringCount() -> Int { rings }
 }
 
+private enum NamedBins {
+    @Replicated(key: String.self)
+    distributed actor Bin {
+        private var items = 0
+
+        distributed func fill() { items += 1 }
+    }
+
+    @Replicated
+    distributed actor Rack {
+        private var bin: Bin.KeyHandle?
+
+        distributed func keep(_ name: String) { bin = Bin.Sharded(named: "bins")[name] }
+    }
+}
+
+private enum NumberedBins {
+    @Replicated(key: Int.self)
+    distributed actor Bin {
+        private var items = 0
+
+        distributed func fill() { items += 1 }
+    }
+
+    @Replicated
+    distributed actor Rack {
+        private var bin: Bin.KeyHandle?
+
+        distributed func keep(_ name: String) { bin = Bin.Sharded(named: "bins")[name.count] }
+    }
+}
+
 @Suite("A handle as a value", .timeLimit(.minutes(2)))
 struct ActorHandleTests {
     private func hostPantry(on node: Node, as name: GroupID = "pantry") async throws -> Pantry.Handle {
@@ -96,6 +128,13 @@ struct ActorHandleTests {
 
     private func options(of node: Node) -> GroupOptions {
         GroupOptions(durability: node.configuration.dataDirectory == nil ? .inMemory : .everyMember)
+    }
+
+    /// Returns the first change of a sequence; nil if the sequence begins with a gap.
+    private func firstChange(in changes: Changes<Int>) async throws -> Int? {
+        var iterator = changes.makeAsyncIterator()
+        guard case .change(let change, _)? = try await iterator.next() else { return nil }
+        return change
     }
 
     private func code(of body: () async throws -> Void) async -> LockstepError.Code? {
@@ -164,15 +203,15 @@ struct ActorHandleTests {
         #expect(Set(describer.references.map { "\($0)" }) == ["Jar", "Pantry"])
     }
 
-    @Test("The key type of a handle is part of a schema")
-    func keyType() {
-        let describer = TypeDescriber()
-        let name = describer.describe(Jar.KeyHandle.self)
-        guard case .fields(let fields, _)? = describer.shapes[name] else {
-            Issue.record("a handle must have fields")
-            return
+    @Test("A release that changes the key type of a stored handle is refused")
+    func keyType() async throws {
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            let racks = try await cluster.host("rack") { NamedBins.Rack(actorSystem: $0) }
+            try await racks["a"].keep("top")
+            #expect(
+                await code { _ = try await cluster.upgrade(racks) { NumberedBins.Rack(actorSystem: $0) } }
+                    == .schemaMismatch)
         }
-        #expect(fields.last?.type == "String")
     }
 
     @Test("Equal keys with different encodings name one actor, with the same timers and changes")
@@ -227,7 +266,8 @@ struct ActorHandleTests {
     }
 
     @Test(
-        "An actor sees one client behind the handle that the client has opened, and behind those that it has received")
+        "An actor sees one client behind the handle that the client has opened, its received handles and its references"
+    )
     func oneIdentity() async throws {
         try await withTestCluster(of: 1) { cluster in
             _ = try await (hostJars(on: cluster["a"]), hostPantry(on: cluster["a"]))
@@ -236,6 +276,49 @@ struct ActorHandleTests {
             let jars = try await client.shards(Jar.self, "jars")
             #expect(try await pantry.itself().visitor() == pantry.visitor())
             #expect(try await pantry.allJars()["tips"].visitor() == jars["tips"].visitor())
+            #expect(try await Pantry.resolve(id: "pantry", using: client.actorSystem).visitor() == pantry.visitor())
+            let jar = try Jar.resolve(id: jars["tips"].actorID, using: client.actorSystem)
+            #expect(try await jar.visitor() == jars["tips"].visitor())
+        }
+    }
+
+    @Test("A reference stays the same client when the program opens a handle later")
+    func lastingIdentity() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            _ = try await hostPantry(on: cluster["a"])
+            let client = try await cluster["a"].connectClient()
+            let reference = try Pantry.resolve(id: "pantry", using: client.actorSystem)
+            let first = try await reference.visitor()
+            let pantry = try await client.group(Pantry.self, "pantry")
+            #expect(try await [reference.visitor(), pantry.itself().visitor()] == [first, first])
+        }
+    }
+
+    @Test("The changes of a received handle that has made no call yet begin without a gap")
+    func changesBeforeFirstCall() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            _ = try await hostPantry(on: cluster["a"])
+            let cellar = try await hostPantry(on: cluster["a"], as: "cellar")
+            let pantry = try await cluster["a"].connectClient().group(Pantry.self, "pantry")
+            let changes = try await pantry.neighbor("cellar").changes
+            try await cellar.keep(Jar.Sharded(named: "jars")["tips"])
+            #expect(try await firstChange(in: changes) == 1)
+        }
+    }
+
+    @Test("One generic function follows an actor with a key and an actor without a key")
+    func generic() async throws {
+        func follow<Handle: ActorHandle>(_ handle: Handle, _ update: () async throws -> Void) async throws -> Int?
+        where Handle.Replica.Change == Int {
+            let changes = try await handle.changes
+            try await update()
+            return try await firstChange(in: changes)
+        }
+        try await withTestCluster(of: 1) { cluster in
+            let jar = try await hostJars(on: cluster["a"])["tips"]
+            let pantry = try await hostPantry(on: cluster["a"])
+            #expect(try await follow(jar) { _ = try await jar.add(7) } == 7)
+            #expect(try await follow(pantry) { try await pantry.keep(jar) } == 1)
         }
     }
 

@@ -29,6 +29,23 @@ distributed actor Berth: ClientAware {
     @Query distributed func endCount() -> Int { ends }
 }
 
+/// The recipe of the article "One actor for each key".
+@Replicated(key: Int.self)
+private distributed actor Seat: ClientAware {
+    private var holder: SessionKey?
+
+    distributed func take() -> Bool {
+        // A member's call has no client.
+        guard let client = context.client else { return false }
+        if holder == nil { holder = client }
+        return holder == client
+    }
+
+    func sessionEnded(_ session: SessionKey) {
+        if holder == session { delete() }
+    }
+}
+
 private enum Unaware {
     @Replicated(key: Int.self)
     distributed actor Booth {
@@ -90,6 +107,20 @@ struct KeySessionTests {
             }
             #expect(try await own[-1].isTaken())
             #expect(try await own[-1].endCount() == 0)
+        }
+    }
+
+    @Test("The article's seat belongs to one client, never to a member, and is free after that client's end")
+    func seat() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            let own = try await cluster["a"].host("seats") { Seat(actorSystem: $0) }
+            let client = try await cluster["a"].connectClient()
+            let first = try await client.shards(Seat.self, "seats")[7]
+            let second = try await cluster["a"].connectClient().shards(Seat.self, "seats")[7]
+            #expect(
+                try await [own[7].take(), first.take(), second.take(), first.take()] == [false, true, false, true])
+            await client.close()
+            while try await !second.take() { try await Task.sleep(for: .milliseconds(10)) }
         }
     }
 

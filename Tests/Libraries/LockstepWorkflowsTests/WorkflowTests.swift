@@ -414,17 +414,19 @@ struct WorkflowMistakeTests {
             case 3: _ = try await diary.watch { try await $0.all() }
             case 4: _ = try await seats["a"].changes
             case 5: try await diary.group.wait { _ in true }
+            case 6: try await diary.within(.seconds(30)).note("lost")
+            case 7: try await seats["a"].within(.seconds(30)).release("lost")
             default: try await steps.perform("pipeline") { _ in try await diary.pipeline.note("kept").value }
             }
             return ""
         } test: { travel, _ throws in
-            for input in 0...5 {
+            for input in 0...7 {
                 let error = await #expect(throws: LockstepError.self) {
                     try await travel.workflows["\(input)"].run(input)
                 }
                 #expect(error?.code == .unsupported, "\(input)")
             }
-            _ = try await travel.workflows["x"].run(6)
+            _ = try await travel.workflows["x"].run(8)
             #expect(try await travel.diary.all() + travel.seats["a"].history() == ["kept"])
         }
     }

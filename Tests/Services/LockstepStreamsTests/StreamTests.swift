@@ -7,7 +7,9 @@ import Testing
 @testable import LockstepStreams
 
 /// Hosts streams in memory on some nodes. Each replica is often rebuilt from its own snapshot, and compared with the others.
-func hostStreams(on nodes: [Node], durability: GroupOptions.Durability = .inMemory, shards: Int = 1, replicas: Int? = nil)
+func hostStreams(
+    on nodes: [Node], durability: GroupOptions.Durability = .inMemory, shards: Int = 1, replicas: Int? = nil
+)
     async throws -> [Streams]
 {
     var options = GroupOptions(durability: durability)

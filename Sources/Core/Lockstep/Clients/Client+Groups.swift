@@ -21,9 +21,7 @@ extension Client {
     public func group<Replica: ReplicatedActor>(
         _ type: Replica.Type, _ group: GroupID, through policy: MemberPolicy = .first
     ) async throws -> Replica.Handle {
-        try group.check()
-        let channel = channel(to: group, of: type, Replica.cachedSchema, through: policy, renews: true)
-        try await channel.open()
+        let channel = try await openChannel(to: group, of: type, Replica.cachedSchema, through: policy, renews: true)
         share(channel, to: group, of: type)
         return Replica.Handle(Group(channel))
     }
@@ -54,10 +52,17 @@ extension Client {
         _ group: GroupID, _ schema: ActorSchema, through policy: MemberPolicy, renews: Bool,
         as identity: SessionKey? = nil
     ) async throws -> Group<Replica> {
+        Group(try await openChannel(to: group, of: Replica.self, schema, through: policy, renews: renews, as: identity))
+    }
+
+    private func openChannel(
+        to group: GroupID, of type: (some ReplicatedActor).Type, _ schema: ActorSchema, through policy: MemberPolicy,
+        renews: Bool, as identity: SessionKey? = nil
+    ) async throws -> ClientChannel {
         try group.check()
-        let channel = channel(to: group, of: Replica.self, schema, through: policy, renews: renews)
+        let channel = channel(to: group, of: type, schema, through: policy, renews: renews)
         try await channel.open(as: identity)
-        return Group(channel)
+        return channel
     }
 
     /// Returns a channel that has no session yet.

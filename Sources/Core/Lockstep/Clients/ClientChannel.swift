@@ -67,7 +67,7 @@ final class ClientChannel: ClientCalling {
     /// True once the group is known to be deleted.
     var isDeleted: Bool { session.isOfDeletedGroup.load(ordering: .acquiring) }
 
-    func open(as identity: SessionKey? = nil) async throws { try await open(session, as: identity) }
+    func open(as identity: SessionKey?) async throws { try await open(session, as: identity) }
 
     /// Lets the first call of a new channel open a session, as the first call after an expired session does.
     func openAtFirstCall() {

@@ -1,29 +1,19 @@
 import Synchronization
 
-/// The directory of a client's references and decoded handles. The references of one type and one name share a session, and so do such handles.
+/// The directory of a client's references and decoded handles. Those of one name and one type share a route, and so an actor sees them as one client.
 final class ClientReferences: ReferenceDirectory {
-    private struct Target: Hashable {
-        let group: GroupID
-        let type: ObjectIdentifier
-    }
+    private struct Entry {
+        /// The route that this directory has made.
+        var kept: (any ReferenceRoute)?
+        /// The route of a handle that the program has opened. Its session ends when the program releases that handle.
+        weak var borrowed: (any ReferenceRoute)?
 
-    typealias Connection = any AnyObject & Sendable
-
-    private struct WeakConnection {
-        weak var value: Connection?
-    }
-
-    private enum Entry {
-        case opening(Task<any ReferenceRoute, any Error>)
-        case open(any ReferenceRoute)
+        var route: (any ReferenceRoute)? { kept ?? borrowed }
     }
 
     private let core: ClientCore
-    private let entries = Mutex<[Target: Entry]>([:])
-    /// The connections that this directory has made for decoded handles, by the actor's name and type.
-    private let connections = Mutex<[GroupID: [ObjectIdentifier: Connection]]>([:])
-    /// The connections of the program's own handles. Decoded handles prefer them, so that an actor sees one client.
-    private let shared = Mutex<[Target: WeakConnection]>([:])
+    /// The routes by the actor's name, and by the type of the actor or of a protocol's stub.
+    private let entries = Mutex<[GroupID: [ObjectIdentifier: Entry]]>([:])
 
     init(_ core: ClientCore) {
         self.core = core
@@ -35,73 +25,78 @@ final class ClientReferences: ReferenceDirectory {
 
     var scope: ReferenceScope { core.referenceScope }
 
-    func connection(to name: GroupID, of type: Any.Type, hasShards: Bool) throws(LockstepError) -> Connection {
-        guard let actor = type as? any ReplicatedActor.Type else { preconditionFailure("a handle must name an actor") }
-        return try connection(to: name, of: type) {
-            hasShards ? makeConnection(toShards: name, of: actor) : makeConnection(toGroup: name, of: actor)
+    // MARK: - The table
+
+    /// Offers the route of a handle that the program has opened. A route that the directory has made stays in use, so that its caller stays the same client.
+    func share(_ route: any ReferenceRoute, to name: GroupID, of type: Any.Type) {
+        entries.withLock { entries in
+            entries = entries.filter { $0.value.values.contains { $0.route != nil } }
+            forgetIfDeleted(name, in: &entries)
+            entries[name, default: [:]][ObjectIdentifier(type), default: Entry()].borrowed = route
         }
     }
 
-    private func makeConnection<Replica: ReplicatedActor>(toGroup name: GroupID, of type: Replica.Type) -> Connection {
-        let channel = client.channel(to: name, of: type, Replica.cachedSchema, through: .first, renews: true)
-        channel.openAtFirstCall()
-        return channel
+    private func knownRoute(to name: GroupID, of type: Any.Type) -> (any ReferenceRoute)? {
+        entries.withLock { entries in
+            forgetIfDeleted(name, in: &entries)
+            return entries[name]?[ObjectIdentifier(type)]?.route
+        }
     }
 
-    private func makeConnection(toShards name: GroupID, of type: (some ReplicatedActor).Type) -> Connection {
+    /// Forgets the routes of a group that was deleted, because the name may have been hosted again.
+    private func forgetIfDeleted(_ name: GroupID, in entries: inout [GroupID: [ObjectIdentifier: Entry]]) {
+        let isDeleted = entries[name]?.values.contains { ($0.route as? ClientChannel)?.isDeleted == true }
+        if isDeleted == true { entries[name] = nil }
+    }
+
+    /// Returns a new route, or the route that another task has added meanwhile.
+    private func keep(_ made: any ReferenceRoute, to name: GroupID, of type: Any.Type) -> any ReferenceRoute {
+        entries.withLock { entries in
+            if let first = entries[name]?[ObjectIdentifier(type)]?.route { return first }
+            entries[name, default: [:]][ObjectIdentifier(type)] = Entry(kept: made)
+            return made
+        }
+    }
+
+    /// Returns a route whose first call opens its sessions.
+    private func makeRoute(
+        to name: GroupID, of type: (some ReplicatedActor).Type, _ schema: ActorSchema, hasShards: Bool
+    ) throws(LockstepError) -> any ReferenceRoute {
+        guard hasShards else {
+            let channel = client.channel(to: name, of: type, schema, through: .first, renews: true)
+            channel.openAtFirstCall()
+            return channel
+        }
         guard let opener = client as Any as? any ShardOpening else {
-            preconditionFailure("a program with the handles of shards must have their module")
+            throw LockstepError(
+                .unsupported, "The actor has shards, and this program lacks their module. Depend on `LockstepShards`.")
         }
-        return opener.connection(to: name, of: type)
+        return opener.route(toShards: name, of: type, schema)
     }
 
-    /// Lets decoded handles use the connection of a handle that the program has opened, while that connection lives.
-    func share(_ connection: Connection, to name: GroupID, of type: Any.Type) {
-        shared.withLock { shared in
-            shared = shared.filter { $0.value.value != nil }
-            shared[Target(group: name, type: ObjectIdentifier(type))] = WeakConnection(value: connection)
-        }
-    }
+    // MARK: - Handles and references
 
-    private func connection(to name: GroupID, of type: Any.Type, make: () -> Connection) throws(LockstepError)
-        -> Connection
-    {
+    func route(ofHandle name: GroupID, of type: Any.Type, hasShards: Bool) throws(LockstepError) -> any ReferenceRoute {
+        guard let actor = type as? any ReplicatedActor.Type else { preconditionFailure("a handle must name an actor") }
+        if let known = knownRoute(to: name, of: type) { return known }
         try name.check()
-        let own = shared.withLock { $0[Target(group: name, type: ObjectIdentifier(type))]?.value }
-        if let own, (own as? ClientChannel)?.isDeleted != true { return own }
-        let known = connections.withLock { connections in
-            // A group that was deleted may have been hosted again.
-            let isDeleted = connections[name]?.values.contains { ($0 as? ClientChannel)?.isDeleted == true }
-            if isDeleted == true { connections[name] = nil }
-            return connections[name]?[ObjectIdentifier(type)]
-        }
-        if let known { return known }
-        // Outside the lock, because the shards ask for the group of their map.
-        let made = make()
-        return connections.withLock { connections in
-            let first = connections[name]?[ObjectIdentifier(type)] ?? made
-            connections[name, default: [:]][ObjectIdentifier(type)] = first
-            return first
-        }
+        return keep(try makeRoute(to: name, of: actor, actor.cachedSchema, hasShards: hasShards), to: name, of: type)
     }
 
     nonisolated(nonsending) func route(to group: GroupID, as type: any Sendable.Type) async throws -> any ReferenceRoute
     {
-        let target = Target(group: group, type: ObjectIdentifier(type))
-        let entry = entries.withLock { entries in
-            if let entry = entries[target] { return entry }
-            let entry = Entry.opening(Task.detached { try await self.openEntry(target, as: type) })
-            entries[target] = entry
-            return entry
+        if let known = knownRoute(to: group, of: type) { return known }
+        let hosted = try await hostedActor(group)
+        guard let actor = type as? any ReplicatedActor.Type else {
+            let made = try makeRoute(to: group, of: DynamicActor.self, hosted.schema, hasShards: hosted.isSharded)
+            return keep(made, to: group, of: type)
         }
-        switch entry {
-        case .open(let route): return route
-        case .opening(let task):
-            // A caller that is cancelled stops waiting, and the other callers wait on.
-            let reply = PendingReply(onCancel: .ends)
-            Task { reply.succeed(await task.result) }
-            return try await reply.value(as: Result<any ReferenceRoute, any Error>.self).get()
+        if let difference = actor.cachedSchema.difference(asClientOf: hosted.schema, named: "the members") {
+            throw LockstepError(
+                .schemaMismatch,
+                "The group has another actor: \(difference). Resolve it as the type that the members host.")
         }
+        return try route(ofHandle: group, of: type, hasShards: hosted.isSharded)
     }
 
     nonisolated(nonsending) func discard(
@@ -114,70 +109,43 @@ final class ClientReferences: ReferenceDirectory {
             guard let hosted = try? await hostedActor(group), hosted.schema != route.schema else { return false }
         default: return false
         }
-        let target = Target(group: group, type: ObjectIdentifier(type))
-        entries.withLock { if case .open(let known) = $0[target], known === route { $0[target] = nil } }
+        entries.withLock { entries in
+            guard entries[group]?[ObjectIdentifier(type)]?.route === route else { return }
+            if error.code == .groupDeleted {
+                entries[group] = nil
+            } else {
+                entries[group]?[ObjectIdentifier(type)] = nil
+            }
+        }
         return error.code != .groupDeleted
-    }
-
-    private func openEntry(_ target: Target, as type: any Sendable.Type) async throws -> any ReferenceRoute {
-        do {
-            let route = try await open(target.group, as: type)
-            entries.withLock { $0[target] = .open(route) }
-            return route
-        } catch {
-            entries.withLock { $0[target] = nil }
-            throw error
-        }
-    }
-
-    private func open(_ group: GroupID, as type: any Sendable.Type) async throws -> any ReferenceRoute {
-        let hosted = try await hostedActor(group)
-        let own = (type as? any ReplicatedActor.Type)?.schema
-        if let difference = own?.difference(asClientOf: hosted.schema, named: "the members") {
-            throw LockstepError(
-                .schemaMismatch,
-                "The group has another actor: \(difference). Resolve it as the type that the members host.")
-        }
-        let schema = own ?? hosted.schema
-        guard hosted.isSharded else {
-            let channel = channel(to: group, schema)
-            try await channel.open()
-            return channel
-        }
-        guard let opener = client as Any as? any ShardOpening else {
-            throw LockstepError(
-                .unsupported, "The actor has shards, and this program lacks their module. Depend on `LockstepShards`.")
-        }
-        // A schema does not say whether its actor is `ClientAware`.
-        return try await opener.route(to: group, schema, keepingSessions: own == nil || type is any ClientAware.Type)
     }
 
     /// Asks a member for the actor that is hosted under a name.
     private func hostedActor(_ group: GroupID) async throws -> (schema: ActorSchema, isSharded: Bool) {
         try group.check()
-        let schema = try await channel(to: group, DynamicActor.schema).hostedSchema()
+        let schema = try await hostedSchema(of: group)
         guard schema.isShardMap else { return (schema, false) }
-        return (try await channel(to: GroupID("\(group)/0"), DynamicActor.schema).hostedSchema(), true)
+        return (try await hostedSchema(of: GroupID("\(group)/0")), true)
     }
 
-    private func channel(to group: GroupID, _ schema: ActorSchema) -> ClientChannel {
-        // References read no changes.
-        ClientChannel(client, group, schema, .first, changesKept: 1, renews: true) { $0 }
+    private func hostedSchema(of group: GroupID) async throws -> ActorSchema {
+        // The channel opens no session, and reads no changes.
+        try await ClientChannel(client, group, DynamicActor.schema, .first, changesKept: 1, renews: true) { $0 }
+            .hostedSchema()
     }
 }
 
 /// A client that can call sharded actors. `LockstepShards`, which is above this module, makes ``Client`` conform.
 package protocol ShardOpening: Sendable {
-    func route(to name: GroupID, _ schema: ActorSchema, keepingSessions: Bool) async throws -> any ReferenceRoute
-
-    /// Returns the connection for the decoded handles of a type. Their first call opens the sessions.
-    func connection(to name: GroupID, of type: (some ReplicatedActor).Type) -> any AnyObject & Sendable
+    /// Returns a route whose first call opens its sessions.
+    func route(toShards name: GroupID, of type: (some ReplicatedActor).Type, _ schema: ActorSchema)
+        -> any ReferenceRoute
 }
 
 extension Client {
-    /// Lets the handles that this client decodes use the connection of a handle that the program has opened.
-    package func share(_ connection: any AnyObject & Sendable, to name: GroupID, of type: Any.Type) {
-        (actorSystem.directory() as? ClientReferences)?.share(connection, to: name, of: type)
+    /// Lets this client's references and decoded handles use the route of a handle that the program has opened.
+    package func share(_ route: any ReferenceRoute, to name: GroupID, of type: Any.Type) {
+        (actorSystem.directory() as? ClientReferences)?.share(route, to: name, of: type)
     }
 }
 

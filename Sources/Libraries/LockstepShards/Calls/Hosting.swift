@@ -173,28 +173,27 @@ extension Client {
     ///   the calls throw `schemaMismatch`.
     public func shards<Replica: ReplicatedActor>(_ type: Replica.Type, _ name: GroupID) async throws -> Replica.Sharded
     where Replica.Sharded: ShardedHandle<Replica> {
-        let shards: Shards<Replica> = try await open(
-            name, Replica.cachedSchema, keepingSessions: type is any ClientAware.Type)
-        share(try shards.connection, to: name, of: type)
-        return Replica.Sharded(shards)
+        let route = try await openRoute(to: name, of: type, Replica.cachedSchema)
+        share(route, to: name, of: type)
+        return Replica.Sharded(Shards(route))
     }
 
     /// Returns the shards of an actor that this program knows only by its schema. The sessions with the shards stay open.
     ///
     /// - Throws: As ``shards(_:_:)``.
     public func shards(_ name: GroupID, schema: ActorSchema) async throws -> Shards<DynamicActor> {
-        try await open(name, schema, keepingSessions: true)
+        Shards(try await openRoute(to: name, of: DynamicActor.self, schema))
     }
 
-    private func open<Replica>(
-        _ name: GroupID, _ schema: ActorSchema, keepingSessions: Bool
-    ) async throws -> Shards<Replica> {
+    private func openRoute<Replica>(to name: GroupID, of type: Replica.Type, _ schema: ActorSchema) async throws
+        -> ShardRoute<Replica>
+    {
         let map = ShardMap.Handle(try await open(name, ShardMap.cachedSchema, through: .first, renews: true))
-        return Shards(name, connection(behind: map, schema, keepingSessions: keepingSessions))
+        return route(behind: map, of: type, schema)
     }
 
-    private func connection<Replica>(behind map: ShardMap.Handle, _ schema: ActorSchema, keepingSessions: Bool)
-        -> Shards<Replica>.Connection
+    private func route<Replica>(behind map: ShardMap.Handle, of type: Replica.Type, _ schema: ActorSchema)
+        -> ShardRoute<Replica>
     {
         let name = map.group.id
         let unlisted = SessionKey(opened: ClientRoster.unlisted, nonce: randomNumber())
@@ -204,28 +203,22 @@ extension Client {
             return try await self.open(
                 name.shard(shard), schema, through: .key(name.shard(shard).name), renews: false, as: identity)
         }
-        if !keepingSessions {
+        // A schema alone does not say whether its actor is `ClientAware`.
+        let keepsSessions = type == DynamicActor.self || type is any ClientAware.Type
+        if !keepsSessions {
             Task.detached { [weak groups] in
                 repeat { try await sleep(for: ShardDefaults.idleSessionTime) } while groups?.closeUnused() != nil
             }
         }
-        return Shards.Connection(groups, timeout: configuration.callTimeout)
+        return ShardRoute(groups, schema, timeout: configuration.callTimeout)
     }
 }
 
 extension Client: ShardOpening {
-    package func route(to name: GroupID, _ schema: ActorSchema, keepingSessions: Bool) async throws
+    package func route(toShards name: GroupID, of type: (some ReplicatedActor).Type, _ schema: ActorSchema)
         -> any ReferenceRoute
     {
-        ShardRoute<DynamicActor>(try await open(name, schema, keepingSessions: keepingSessions), schema)
-    }
-
-    package func connection<Replica: ReplicatedActor>(to name: GroupID, of type: Replica.Type) -> any AnyObject
-        & Sendable
-    {
-        let map = ShardMap.Handle(Group(named: name, in: actorSystem))
-        return connection(behind: map, Replica.cachedSchema, keepingSessions: type is any ClientAware.Type)
-            as Shards<Replica>.Connection
+        route(behind: ShardMap.Handle(Group(named: name, in: actorSystem)), of: type, schema)
     }
 }
 
@@ -314,8 +307,8 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
         }
         let groups = ShardGroups<Replica>(map: map, open)
         try await groups.open(first: existing() ?? count)
-        let shards = Shards(name, Connection(groups, timeout: map.group.usualTimeout, injectedBug: tuning.injectedBug))
-        let route = ShardRoute(shards, Replica.cachedSchema)
+        let route = ShardRoute(
+            groups, Replica.cachedSchema, timeout: map.group.usualTimeout, injectedBug: tuning.injectedBug)
         map.group.nodeReferences?.add(route, named: name)
         Task.detached {
             let planning = planner.map { planner in Task { await planner.run(ShardControl(map, groups)) } }
@@ -323,7 +316,7 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
             planning?.cancel()
             map.group.nodeReferences?.remove(route, named: name)
         }
-        return shards
+        return Shards(route)
     }
 
     /// Lets the map begin, hosts each further shard that it asks for, and checks the shards after a restore. Runs until the node leaves.

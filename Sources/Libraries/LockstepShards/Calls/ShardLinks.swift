@@ -46,6 +46,9 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
         openShard = open
     }
 
+    /// The name under which the actor is hosted.
+    var name: GroupID { map.group.id }
+
     /// True once this member has left its cluster for good.
     var hasLeft: Bool { map.group.hasLeft }
 

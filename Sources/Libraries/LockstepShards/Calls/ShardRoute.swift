@@ -13,16 +13,23 @@ extension ActorID {
     }
 }
 
-/// A sharded actor, as references call it.
+/// The parts that all handles and references of one `host`, or of one client, share.
 final class ShardRoute<Replica: ReplicatedActor>: ReferenceRoute {
     let schema: ActorSchema
+    let groups: ShardGroups<Replica>
+    let router: ShardRouter
+    /// The `callTimeout` of the node or the client, in nanoseconds.
+    let usualTimeout: Int64
     let referenceMethods = ReferenceMethods()
-    let shards: Shards<Replica>
 
-    init(_ shards: Shards<Replica>, _ schema: ActorSchema) {
-        self.shards = shards
+    init(_ groups: ShardGroups<Replica>, _ schema: ActorSchema, timeout: Duration, injectedBug: ShardBug? = nil) {
         self.schema = schema
+        self.groups = groups
+        router = ShardRouter(groups, injectedBug: injectedBug)
+        usualTimeout = timeout.nanoseconds
     }
+
+    private var shards: Shards<Replica> { Shards(self) }
 
     var actorType: Any.Type? { Replica.self == DynamicActor.self ? nil : Replica.self }
 

@@ -9,28 +9,15 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     /// The time as of which queries are answered; nil for the present.
     private var pastTime: Timestamp?
 
-    /// The parts that all handles of one `host` or of one client share.
-    final class Connection: Sendable {
-        let groups: ShardGroups<Replica>
-        let router: ShardRouter
-        let usualTimeout: Int64
-
-        init(_ groups: ShardGroups<Replica>, timeout: Duration, injectedBug: ShardBug? = nil) {
-            self.groups = groups
-            router = ShardRouter(groups, injectedBug: injectedBug)
-            usualTimeout = timeout.nanoseconds
-        }
-    }
-
     private enum Binding {
-        case connected(Connection)
+        case connected(ShardRoute<Replica>)
         /// The handle was decoded, or made from a name.
-        case named(LateBinding<Connection>)
+        case named(LateBinding<ShardRoute<Replica>>)
     }
 
-    init(_ id: GroupID, _ connection: Connection) {
-        self.id = id
-        binding = .connected(connection)
+    init(_ route: ShardRoute<Replica>) {
+        id = route.groups.name
+        binding = .connected(route)
     }
 
     /// Names shards that the node or the client of an actor system finds at the first call.
@@ -38,43 +25,41 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         id = name
         binding = .named(
             LateBinding(name, in: system) { directory throws(LockstepError) in
-                // A client keeps connections, and a node keeps the routes of the actors that it hosts.
-                let found = try directory.connection(to: name, of: Replica.self, hasShards: true)
-                if let connection = found as? Connection { return connection }
+                let found = try directory.route(ofHandle: name, of: Replica.self, hasShards: true)
                 guard let route = found as? ShardRoute<Replica> else {
                     throw LockstepError(
                         .schemaMismatch,
                         "\"\(name)\" does not have the shards of \(Replica.self). Check the handle's name and type.")
                 }
-                return try route.shards.connection
+                return route
             })
     }
 
-    var connection: Connection {
+    private var route: ShardRoute<Replica> {
         get throws(LockstepError) {
             switch binding {
-            case .connected(let connection): connection
+            case .connected(let route): route
             case .named(let binding): try binding.connection
             }
         }
     }
 
-    var groups: ShardGroups<Replica> { get throws(LockstepError) { try connection.groups } }
+    var groups: ShardGroups<Replica> { get throws(LockstepError) { try route.groups } }
 
-    private var router: ShardRouter { get throws(LockstepError) { try connection.router } }
+    private var router: ShardRouter { get throws(LockstepError) { try route.router } }
 
     /// The time limit of a call, in nanoseconds.
     var timeout: Int64 {
         get throws(LockstepError) {
             if let timeLimit { return timeLimit }
-            return try connection.usualTimeout
+            return try route.usualTimeout
         }
     }
 
     /// The scope in which results are decoded.
     package var referenceScope: ReferenceScope {
         switch binding {
-        case .connected(let connection): connection.groups.referenceScope
+        case .connected(let route): route.groups.referenceScope
         case .named(let binding): binding.referenceScope
         }
     }
@@ -459,6 +444,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         try keys.check()
         var intercepted = InterceptedCall(
             of: id, Replica.cachedSchema, type: Replica.self, call, in: referenceScope)
+        intercepted.hasTimeLimit = timeLimit != nil
         intercepted.keys = keys.inOrder
         intercepted.receiver = {
             id.shard(try await router.owner(of: keys.firstSlot, by: now().deadline(after: timeout)))

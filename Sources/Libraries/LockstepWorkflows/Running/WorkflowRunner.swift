@@ -237,6 +237,12 @@ extension WorkflowRunner: CallInterceptor {
         guard let method = call.method, call.scope === scope,
             !(call.type is any ClientAware.Type)
         else { throw refusal }
+        guard !call.hasTimeLimit else {
+            throw LockstepError(
+                .unsupported,
+                "The handle of \"\(call.actor)\" has a time limit, and a workflow's call waits until it has run. Leave out `within`, and give the workflow a `timeLimit`."
+            )
+        }
         let id = StepID("\(method.name) of \"\(call.actor)\"", digest: call.call.arguments.digest)
         let outcome = try await CallInterception.run(with: self) {
             try await step(id) { _ in

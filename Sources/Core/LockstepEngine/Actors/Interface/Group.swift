@@ -30,7 +30,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     /// Names a group that the node or the client of an actor system finds at the first call.
     package init(named name: GroupID, in system: LockstepSystem?) {
         let binding = LateBinding(name, in: system) { directory throws(LockstepError) -> GroupWay in
-            switch try directory.connection(to: name, of: Replica.self, hasShards: false) {
+            switch try directory.route(ofHandle: name, of: Replica.self, hasShards: false) {
             case let channel as CallChannel where channel.actorType == Replica.self: return .member(channel)
             case let client as any ClientCalling: return .client(client)
             default:
@@ -347,9 +347,9 @@ extension Group {
             preconditionFailure("an intercepted call must have an interceptor")
         }
         if case .past = way { throw interceptor.refusal }
-        return (
-            InterceptedCall(of: id, Replica.cachedSchema, type: Replica.self, call, in: referenceScope), interceptor
-        )
+        var intercepted = InterceptedCall(of: id, Replica.cachedSchema, type: Replica.self, call, in: referenceScope)
+        intercepted.hasTimeLimit = timeout != .max
+        return (intercepted, interceptor)
     }
 }
 

@@ -29,6 +29,8 @@ package struct InterceptedCall: Sendable {
     package let scope: ReferenceScope
     /// The positions of the keys that the call names, in the order of its parameters.
     package var keys: [UInt64] = []
+    /// True if the handle has a time limit of its own.
+    package var hasTimeLimit = false
     /// Returns the group that runs the call, which for a call with keys is a shard.
     package var receiver: @Sendable () async throws -> GroupID
 

@@ -36,8 +36,8 @@ package final class NodeReferences: ReferenceDirectory {
         state.withLock { if $0.sharded[name] === route { $0.sharded[name] = nil } }
     }
 
-    package func connection(to name: GroupID, of type: Any.Type, hasShards: Bool) throws(LockstepError) -> any AnyObject
-        & Sendable
+    package func route(ofHandle name: GroupID, of type: Any.Type, hasShards: Bool) throws(LockstepError)
+        -> any ReferenceRoute
     {
         try hosted(name)
     }

@@ -5,11 +5,10 @@ package protocol ReferenceDirectory: AnyObject, Sendable {
     /// The scope in which results are decoded.
     var scope: ReferenceScope { get }
 
-    /// Returns the object through which the handles of an actor type call: a channel, or the shards' own object. The handle checks its type.
+    /// Returns the route through which the handles of an actor type call, without asking a member. The handle checks the route's type.
     ///
     /// - Parameter hasShards: True if the handle expects shards.
-    func connection(to name: GroupID, of type: Any.Type, hasShards: Bool) throws(LockstepError) -> any AnyObject
-        & Sendable
+    func route(ofHandle name: GroupID, of type: Any.Type, hasShards: Bool) throws(LockstepError) -> any ReferenceRoute
 
     /// Returns the route for references of a type, which is an actor or the stub of a protocol.
     nonisolated(nonsending) func route(to group: GroupID, as type: any Sendable.Type) async throws -> any ReferenceRoute
@@ -20,10 +19,10 @@ package protocol ReferenceDirectory: AnyObject, Sendable {
     ) async -> Bool
 }
 
-/// A group or a sharded actor, as references call it.
+/// A group or a sharded actor, as references and decoded handles call it.
 package protocol ReferenceRoute: AnyObject, Sendable {
     var schema: ActorSchema { get }
-    /// The actor's type if this process hosts it; otherwise nil.
+    /// The actor's type; nil if the route knows only its schema.
     var actorType: Any.Type? { get }
     var referenceMethods: ReferenceMethods { get }
 
