@@ -1,6 +1,7 @@
 import Foundation
 import LockstepShards
 import LockstepTesting
+import Synchronization
 import Testing
 
 @testable import Lockstep
@@ -322,21 +323,27 @@ struct ActorHandleTests {
         }
     }
 
-    @Test("A received handle fails as the hosted handle does while its node joins again")
+    @Test("A received handle finds its group while its node has joined again, and has not hosted that group yet")
     func rejoining() async throws {
         try await withTestCluster(of: 3) { cluster in
-            let pantry = try await cluster.host("pantry") { Pantry(actorSystem: $0) }["c"]
-            let decoder = JSONDecoder()
-            decoder.userInfo[.actorSystemKey] = try cluster["c"].actorSystem
-            let text = try JSONEncoder().encode(pantry)
-            let former = pantry.group.incarnation
-            try await cluster["c"].membership.depart(because: .excluded(view: 0))
-            while pantry.group.incarnation == former {
-                // The handle looks for its group without a call.
-                let group = try decoder.decode(Pantry.Handle.self, from: text).group
-                do throws(LockstepError) { _ = try group.channel } catch { try #require(error.code == .excluded) }
-                await Task.yield()
+            let system = try cluster["c"].actorSystem
+            let (searches, found) = AsyncStream<LockstepError.Code?>.makeStream()
+            let isRejoining = Atomic(false)
+            _ = try await cluster.host("pantry") {
+                // A node makes its replica before it hosts the group again.
+                if isRejoining.load(ordering: .relaxed) {
+                    do throws(LockstepError) {
+                        _ = try Group<Pantry>(named: "pantry", in: system).channel
+                        found.yield(nil)
+                    } catch {
+                        found.yield(error.code)
+                    }
+                }
+                return Pantry(actorSystem: $0)
             }
+            isRejoining.store(true, ordering: .relaxed)
+            try await cluster["c"].membership.depart(because: .excluded(view: 0))
+            #expect(await searches.first { _ in true } == .some(nil))
         }
     }
 

@@ -208,11 +208,13 @@ package final class GroupRegistry: Sendable {
     /// Forgets every group, because the node has left, and returns their channels.
     @discardableResult
     package func leave(because error: LockstepError) -> [CallChannel] {
-        state.withLock { state in
+        let channels = state.withLock { state in
             state.departure = state.departure ?? error
             state.groups = [:]
             return exchange(&state.hosted, with: [])
         }
+        references.noteEnd(of: channels)
+        return channels
     }
 
     /// The directory of the node's actor references.

@@ -19,10 +19,11 @@ package final class NodeReferences: ReferenceDirectory {
 
     init() { scope.attach(to: self) }
 
-    func follow(_ registry: GroupRegistry) {
-        let channels = state.withLock { $0.registry }?.hosted ?? []
+    func follow(_ registry: GroupRegistry) { state.withLock { $0.registry = registry } }
+
+    /// Notes the channels of an incarnation that has ended.
+    func noteEnd(of channels: [CallChannel]) {
         state.withLock { state in
-            state.registry = registry
             state.earlier = state.earlier.filter { $0.value.value != nil }
             for channel in channels { state.earlier[channel.group] = WeakChannel(value: channel) }
         }
