@@ -177,7 +177,7 @@ struct AskAllTests {
         let options: @Sendable (Int) -> GroupOptions = { _ in onDedicatedThread() }
         try await withOracles(options: options) { nodes, oracles in
             let asked = Task { try await oracles[0].all.wait(at: #function) }
-            await Latch.named(#function).waitForArrivals(1)
+            try await Latch.named(#function).waitForArrivals(1)
             // A later query shows that the other two members have delivered the call too.
             for oracle in oracles.prefix(2) { _ = try await oracle.total() }
             await nodes[2].leave()

@@ -245,7 +245,7 @@ struct BadInputTests {
         try await withCluster(of: 2, configure: { $0.callTimeout = .seconds(2) }) { nodes in
             let slow = try await hostEverywhere("slow", on: nodes) { Sleeper(actorSystem: $0) }
             let sleep = Task { try await slow[1].sleep(milliseconds: 4000) }
-            while !Sleeper.isAsleep.load(ordering: .relaxed) { await Task.yield() }
+            while !Sleeper.isAsleep.load(ordering: .relaxed) { try await Task.yieldUnlessCancelled() }
             let early = try await nodes[0].host("ledger") { Ledger(actorSystem: $0) }
             // It ends at its deadline, and the replica goes on sleeping.
             await #expect(throws: LockstepError.self) { try await sleep.value }

@@ -182,7 +182,7 @@ struct BulkTests {
                 }
                 // Updates of the ring fill the limit behind the first latch. The second latch and the large updates wait in the ring.
                 tasks.addTask { _ = try await slow.pass(latches[0]) }
-                await Latch.named(latches[0]).waitForArrivals(1)
+                try await Latch.named(latches[0]).waitForArrivals(1)
                 append(84, ofBytes: 100_000)
                 while try await held().used < held().limit { try await Task.sleep(for: .milliseconds(10)) }
                 tasks.addTask { _ = try await slow.pass(latches[1]) }

@@ -55,10 +55,10 @@ struct CallTests {
         let slow = try await hostEverywhere("slow", on: nodes, options: onDedicatedThread()) { Slow(actorSystem: $0) }
         // No replica gives its state while this runs.
         _ = try await slow[0].pipeline.pass(#function)
-        await latch.waitForArrivals(2)
+        try await latch.waitForArrivals(2)
         nodes.append(try await cluster.join("c"))
         let late = try await nodes[2].host("slow") { Slow(actorSystem: $0) }
-        while try slow[1].group.channel.queue.replicas.count < 3 { await Task.yield() }
+        while try slow[1].group.channel.queue.replicas.count < 3 { try await Task.yieldUnlessCancelled() }
         let id = try #require(try await slow[1].pipeline.append(7).id)
         await nodes[1].membership.leave(isAbrupt: true)
         _ = try await nodes[2].view { $0.members.count == 2 }

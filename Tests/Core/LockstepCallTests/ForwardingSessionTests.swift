@@ -97,11 +97,11 @@ struct ForwardingSessionTests {
                         NumberList(actorSystem: $0)
                     })
             }
-            while try await handles[2].group.status().placement.spares.isEmpty { await Task.yield() }
+            while try await handles[2].group.status().placement.spares.isEmpty { try await Task.yieldUnlessCancelled() }
             // A batch travels alone, so the second call waits for it.
             let slow = Task { [handles] in try await handles[2].batch { try $0.add(1) } }
             defer { slow.cancel() }
-            while try handles[2].group.channel.forwarding.replies.isEmpty { await Task.yield() }
+            while try handles[2].group.channel.forwarding.replies.isEmpty { try await Task.yieldUnlessCancelled() }
             let error = await #expect(throws: LockstepError.self) {
                 try await handles[2].within(.milliseconds(20)).add(2)
             }

@@ -193,7 +193,7 @@ struct OneMemberTests {
         try await withClerks(callTimeout: .seconds(600), options: options) { nodes, clerks in
             let late = try member(2, of: clerks[0])
             let stays = Task { try await clerks[0].on(late).stay(at: #function) }
-            await Latch.named(#function).waitForArrivals(1)
+            try await Latch.named(#function).waitForArrivals(1)
             let asks = Task { try await clerks[1].reading(.local).on(late).total() }
             await nodes[2].leave()
             #expect(await code { try await stays.value } == .outcomeUnknown)
@@ -257,7 +257,7 @@ struct OneMemberTests {
         try await withClerks(options: options) { _, clerks in
             let late = try member(1, of: clerks[0])
             let stays = Task { try await clerks[0].on(late).stay(at: #function) }
-            await Latch.named(#function).waitForArrivals(1)
+            try await Latch.named(#function).waitForArrivals(1)
             let asks = Task { try await clerks[0].reading(.local).on(late).total() }
             stays.cancel()
             #expect(await code { try await stays.value } == .outcomeUnknown)
@@ -328,7 +328,7 @@ struct OneMemberTests {
         #expect(calls.deadline == nil)
 
         async let late = call(deadline: 5)
-        while calls.deadline == nil { await Task.yield() }
+        while calls.deadline == nil { try await Task.yieldUnlessCancelled() }
         #expect(calls.deadline == 5)
         calls.expire(at: 4)
         calls.expire(at: 5)
@@ -336,19 +336,19 @@ struct OneMemberTests {
         #expect(calls.deadline == nil)
 
         async let broken = call(deadline: 7)
-        while calls.deadline == nil { await Task.yield() }
+        while calls.deadline == nil { try await Task.yieldUnlessCancelled() }
         calls.noteDisconnected(2)
         #expect(await broken == .notExecuted)
         #expect(await call() == .notExecuted)
 
         calls.noteConnected(2)
         async let left = call(deadline: 6)
-        while calls.deadline != 6 { await Task.yield() }
+        while calls.deadline != 6 { try await Task.yieldUnlessCancelled() }
         calls.keep(only: [1])
         #expect(await left == .notReplica)
         calls.keep(only: [1, 2])
         async let ended = call(deadline: 3)
-        while calls.deadline != 3 { await Task.yield() }
+        while calls.deadline != 3 { try await Task.yieldUnlessCancelled() }
         calls.end(because: LockstepError.hasLeft)
         #expect(await ended == .notMember)
         #expect(await call() == .notMember)

@@ -87,7 +87,7 @@ struct StatusTests {
             let busy = try await nodes[0].host("busy", options: onDedicatedThread()) { Slow(actorSystem: $0) }
             _ = try await nodes[0].host("idle") { Slow(actorSystem: $0) }
             async let passed = busy.pass(#function)
-            await latch.waitForArrivals(1)
+            try await latch.waitForArrivals(1)
             var groups = try await nodes[0].status.groups
             while groups[1].status == nil { groups = try await nodes[0].status.groups }
             #expect(groups[0].status == nil)
@@ -102,7 +102,7 @@ struct StatusTests {
             let latch = Latch.named(#function)
             let slow = try await nodes[0].host("slow") { Slow(actorSystem: $0) }
             async let passed = slow.pass(#function)
-            await latch.waitForArrivals(1)
+            try await latch.waitForArrivals(1)
             let status = try await nodes[0].status
             #expect(status.pollers[0].mode == .busy && status.groups[0].status == nil)
             latch.open()
@@ -118,7 +118,7 @@ struct StatusTests {
             await nodes[0].leave()
             #expect(await code { _ = try await nodes[0].status } == .notMember)
             #expect(await code { _ = try await ask(address) } == .noAnswer)
-            while StatusAddress.all().contains(address) { await Task.yield() }
+            while StatusAddress.all().contains(address) { try await Task.yieldUnlessCancelled() }
         }
     }
 

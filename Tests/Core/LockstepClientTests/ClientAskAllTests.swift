@@ -166,7 +166,7 @@ struct ClientAskAllTests {
         try await withPanels { nodes, panels, client in
             let panel = try await client.group(Panel.self, "panel")
             let asked = Task { try await panel.all.wait(at: #function) }
-            await Latch.named(#function).waitForArrivals(1)
+            try await Latch.named(#function).waitForArrivals(1)
             // A later query shows that the other two members have delivered the call too.
             for panel in panels.prefix(2) { _ = try await panel.total() }
             await nodes[2].leave()
@@ -181,7 +181,7 @@ struct ClientAskAllTests {
         try await withPanels { nodes, _, client in
             let panel = try await client.group(Panel.self, "panel")
             let asked = Task { try await panel.all.wait(at: #function) }
-            await Latch.named(#function).waitForArrivals(1)
+            try await Latch.named(#function).waitForArrivals(1)
             await nodes[0].membership.leave(isAbrupt: true)
             Latch.named(#function).open()
             // The view may have changed while they answered.
@@ -197,7 +197,7 @@ struct ClientAskAllTests {
         try await withPanels { nodes, panels, client in
             let panel = try await client.group(Panel.self, "panel")
             let asked = Task { _ = try await panel.all.note("once", at: #function) }
-            await Latch.named(#function).waitForArrivals(1)
+            try await Latch.named(#function).waitForArrivals(1)
             await nodes[0].membership.leave(isAbrupt: true)
             #expect(await code { try await asked.value } == .outcomeUnknown)
             Latch.named(#function).open()

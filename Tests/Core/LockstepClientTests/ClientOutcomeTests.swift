@@ -20,7 +20,7 @@ struct ClientOutcomeTests {
         let client = try await cluster.connect()
         let slow = try await client.group(Slow.self, "slow")
         let ofMember = try await members[0].pipeline.pass(#function)
-        await latch.waitForArrivals(3)
+        try await latch.waitForArrivals(3)
         var id: CallID?
         // A call that was not sent before its deadline has no unknown outcome.
         while id == nil {

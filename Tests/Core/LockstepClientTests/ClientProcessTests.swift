@@ -1,5 +1,6 @@
 import Glibc
 import Lockstep
+import LockstepCoreTesting
 import Testing
 
 @testable import LockstepFixtures
@@ -52,7 +53,7 @@ struct ClientProcessTests {
             }
             try await group.waitForAll()
         }
-        while try await ledgers[0].balance(of: "x") < 400 { await Task.yield() }
+        while try await ledgers[0].balance(of: "x") < 400 { try await Task.yieldUnlessCancelled() }
         strike(child.processID)
         try await calls
         for ledger in ledgers { #expect(try await ledger.balance(of: "x") == 1200) }

@@ -86,13 +86,13 @@ struct ClientTests {
             }
             return try await group.reduce(0, +)
         }
-        while try await ledgers[2].balance(of: "x") < 200 { await Task.yield() }
+        while try await ledgers[2].balance(of: "x") < 200 { try await Task.yieldUnlessCancelled() }
         // The member that the client calls, without a word to the others.
         await nodes[0].membership.leave(isAbrupt: true)
         #expect(try await acknowledged == 800)
         for ledger in ledgers[1...] { #expect(try await ledger.balance(of: "x") == 800) }
         #expect(try await ledger.deposit(1, to: "x") == 801)
-        while client.members.map(\.name) != ["b", "c"] { await Task.yield() }
+        while client.members.map(\.name) != ["b", "c"] { try await Task.yieldUnlessCancelled() }
         try await expectEqualCopies(Array(ledgers[1...]))
         await client.close()
         await leave(nodes)
@@ -144,7 +144,7 @@ struct ClientTests {
         let client = try await cluster.connect()
         let ledger = try await client.group(Ledger.self, "ledger")
         async let calls = begin(1000, on: ledger)
-        while try await ledgers[2].lines().count < 100 { await Task.yield() }
+        while try await ledgers[2].lines().count < 100 { try await Task.yieldUnlessCancelled() }
         await nodes[0].leave()
         for call in try await calls { try await call.value }
         #expect(try await ledgers[2].lines() == (0..<1000).map { "\($0)" })
@@ -326,7 +326,7 @@ struct ClientTests {
         let second = try await cluster.connect()
         #expect(try await first.group(Seats.self, "seats").take(1) == true)
         // No reference to that handle remains.
-        while try await seats[0].taken() > 0 { await Task.yield() }
+        while try await seats[0].taken() > 0 { try await Task.yieldUnlessCancelled() }
         let handles = [
             try await first.group(Seats.self, "seats"), try await second.group(Seats.self, "seats", through: .key("x")),
         ]

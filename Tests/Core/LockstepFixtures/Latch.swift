@@ -48,8 +48,8 @@ final class Latch: Sendable {
     var arrivals: Int { entered.load(ordering: .sequentiallyConsistent) }
 
     /// Waits until so many have come.
-    func waitForArrivals(_ count: Int) async {
-        while arrivals < count { await Task.yield() }
+    func waitForArrivals(_ count: Int) async throws {
+        while arrivals < count { try await Task.yieldUnlessCancelled() }
     }
 }
 

@@ -20,7 +20,7 @@ struct Tape: RawReceiver {
 
 extension RawGroup {
     /// Waits until it has begun here: it does not while a member is held up.
-    func begins() async throws { while try await !status().isActive { await Task.yield() } }
+    func begins() async throws { while try await !status().isActive { try await Task.yieldUnlessCancelled() } }
 }
 
 extension RawGroup<Tape> {
@@ -39,7 +39,7 @@ extension RawGroup<Tape> {
 
     /// Waits until this member has received at least `count` entries, and returns them.
     func entries(atLeast count: Int) async throws -> [Tape.Entry] {
-        while try await read({ $0.entries.count }) < count { await Task.yield() }
+        while try await read({ $0.entries.count }) < count { try await Task.yieldUnlessCancelled() }
         return try await entries()
     }
 
@@ -91,7 +91,7 @@ func withTapes(
 func whileBlocked<Result>(_ node: Node, _ body: () async throws -> Result) async throws -> Result {
     let gate = Gate()
     let blocking = Task { try await node.runOnPoller { _, _ in gate.hold() } }
-    while !gate.isHeld { await Task.yield() }
+    while !gate.isHeld { try await Task.yieldUnlessCancelled() }
     let result: Result
     do {
         result = try await body()

@@ -1,3 +1,4 @@
+import LockstepCoreTesting
 import LockstepFabric
 import LockstepProtocol
 import Synchronization
@@ -51,7 +52,7 @@ struct StateExchangeTests {
         #expect(mesh.asked == [2])
         mesh.connected.withLock { $0 = [3] }
         exchange.noteDisconnected(2)
-        while mesh.asked.count < 2 { await Task.yield() }
+        while mesh.asked.count < 2 { try await Task.yieldUnlessCancelled() }
         #expect(mesh.asked == [2, 3])
         exchange.close()
     }
@@ -61,10 +62,10 @@ struct StateExchangeTests {
         let mesh = Mesh()
         let exchange = try makeExchange(mesh)
         exchange.ask(sources, for: "ledger", groupIndex: 1, in: 1)
-        while mesh.called.withLock({ Set($0) }) != [2, 3] { await Task.yield() }
+        while mesh.called.withLock({ Set($0) }) != [2, 3] { try await Task.yieldUnlessCancelled() }
         #expect(mesh.asked.isEmpty)
         mesh.connected.withLock { $0 = [3] }
-        while mesh.asked.isEmpty { await Task.yield() }
+        while mesh.asked.isEmpty { try await Task.yieldUnlessCancelled() }
         #expect(mesh.asked == [3])
         exchange.close()
     }

@@ -119,7 +119,7 @@ struct StateTransferTests {
 
         let late = try await cluster.join("late")
         let depot = try await host(on: late)
-        await Latch.named(latch).waitForArrivals(1)
+        try await Latch.named(latch).waitForArrivals(1)
         let transfer = try #require(try await depot.group.status().transfer)
         #expect(["a", "b"].contains(transfer.source))
         #expect(try await depots[0].group.status().placement.restoring == ["late"])
@@ -165,7 +165,7 @@ struct StateTransferTests {
         try await quarries[0].fill(4_000_000, latch: latch)
         let late = try await cluster.join("late")
         let quarry = try await late.host("quarry", options: Self.quiet) { Quarry(actorSystem: $0) }
-        await Latch.named(latch).waitForArrivals(1)
+        try await Latch.named(latch).waitForArrivals(1)
         // Most of it is there.
         while try await quarry.group.status().transfer.map({ $0.bytes < 3_000_000 || $0.fraction < 0.7 }) == true {
             try await Task.sleep(for: .milliseconds(1))
@@ -176,7 +176,7 @@ struct StateTransferTests {
         #expect(try await quarries[other].add(1) == 4_000_001)
         await nodes[source].leave()
         #expect(try await quarries[other].add(2) == 4_000_002)
-        await Latch.named(latch).waitForArrivals(2)
+        try await Latch.named(latch).waitForArrivals(2)
         #expect(try await quarries[other].add(3) == 4_000_003)
         Latch.named(latch).open()
         #expect(try await quarry.count() == 4_000_003)

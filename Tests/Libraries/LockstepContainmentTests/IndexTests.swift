@@ -182,7 +182,7 @@ struct IndexTests {
             for number in 0..<3000 {
                 _ = try await bookings[Seat(tenant: "\(number)", number: 0)].pipeline.set(rank: number)
             }
-            while try await bookings.count < 3000 { await Task.yield() }
+            while try await bookings.count < 3000 { try await Task.yieldUnlessCancelled() }
             let before = Counted.comparisons.load(ordering: .relaxed)
             let page = try await bookings.page(by: \.rank, in: Counted(number: 2000)..., limit: 20)
             #expect(page.rows.map(\.value.number) == Array(2000..<2020))

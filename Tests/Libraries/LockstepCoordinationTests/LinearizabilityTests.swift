@@ -28,7 +28,7 @@ struct HistoryTests {
                     }
                 }
                 group.addTask {
-                    while steps.withLock({ $0 < 60 }) { await Task.yield() }
+                    while steps.withLock({ $0 < 60 }) { try await Task.yieldUnlessCancelled() }
                     for client in stride(from: 2, to: 9, by: 3) { dying(client) }
                     await nodes[2].membership.leave(isAbrupt: true)
                     await nodes[2].leave()

@@ -13,22 +13,32 @@ distributed actor Logbook {
 
 @Suite("The outcome of a call by key", .timeLimit(.minutes(2)))
 struct KeyOutcomeTests {
-    /// Makes calls with short time limits, and returns what the shards say about those whose outcomes are unknown.
+    /// Makes calls that end before their answers, and returns what the shards say about them.
+    ///
+    /// The time limit follows the machine's speed: it grows after a call that was not sent, and shrinks after a call that was answered.
     private func outcomes(of count: Int, in books: Logbook.Sharded, others: [Int] = [], from first: Int = 0)
         async throws -> [(line: Int, outcome: CallID.Outcome)]
     {
         var known: [(line: Int, outcome: CallID.Outcome)] = []
         var line = first
+        var limit = Duration.milliseconds(1)
         while known.count < count {
+            try Task.checkCancellation()
             line += 1
-            let call = Task { [line] in
-                try await books[line % 50].within(.microseconds(50 << (line % 7))).note(line, with: others)
-            }
-            if line.isMultiple(of: 2) {
+            let call = Task { [line, limit] in try await books[line % 50].within(limit).note(line, with: others) }
+            let isCancelled = line.isMultiple(of: 2)
+            if isCancelled {
                 await Task.yield()
                 call.cancel()
             }
-            guard case .failure(let error as LockstepError) = await call.result, let id = error.callID else { continue }
+            guard case .failure(let failure) = await call.result else {
+                limit /= 2
+                continue
+            }
+            guard let id = (failure as? LockstepError)?.callID else {
+                if !isCancelled { limit = limit * 3 / 2 + .microseconds(10) }
+                continue
+            }
             var outcome = CallID.Outcome.pending
             while outcome == .pending { outcome = try await books[line % 50].outcome(of: id) }
             known.append((line, outcome))

@@ -59,7 +59,7 @@ struct KeyedCallTests {
             let accounts = try await hostAccounts(on: nodes)[1]
             let payroll = try await hostEverywhere("payroll", on: nodes) { Payroll(actorSystem: $0) }[0]
             for name in names.prefix(10) { try await accounts.depositLater(10, to: name, from: "a") }
-            while try await accounts.sum(of: Array(names.prefix(10))) < 100 { await Task.yield() }
+            while try await accounts.sum(of: Array(names.prefix(10))) < 100 { try await Task.yieldUnlessCancelled() }
             for name in names.prefix(10) { try await payroll.pay(4, from: name, to: "boss") }
             try await payroll.pay(7, from: "nobody", to: "boss")
             try await payroll.group.wait { $0.outcomes().count == 11 }

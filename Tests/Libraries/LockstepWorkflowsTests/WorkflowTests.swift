@@ -379,7 +379,7 @@ struct WorkflowMistakeTests {
                 outside.add("working")
                 try await Task.sleep(for: .seconds(3600))
             }
-            while outside.entries.isEmpty { await Task.yield() }
+            while outside.entries.isEmpty { try await Task.yieldUnlessCancelled() }
             try await diary.note("meanwhile")
             try await work
             return ""

@@ -29,7 +29,7 @@ private func withTills(
 extension Books.Handle {
     /// Waits until at least `count` amounts are posted, and returns them.
     fileprivate func posted(atLeast count: Int) async throws -> [Int] {
-        while try await all().count < count { await Task.yield() }
+        while try await all().count < count { try await Task.yieldUnlessCancelled() }
         return try await all()
     }
 }
@@ -37,11 +37,11 @@ extension Books.Handle {
 extension Till.Handle {
     /// Waits until nothing is left to be done, as this member has heard.
     fileprivate func emptyOutbox() async throws {
-        while try await group.status().outbox > 0 { await Task.yield() }
+        while try await group.status().outbox > 0 { try await Task.yieldUnlessCancelled() }
     }
 
     fileprivate func failures(atLeast count: Int) async throws -> [String] {
-        while try await allFailures().count < count { await Task.yield() }
+        while try await allFailures().count < count { try await Task.yieldUnlessCancelled() }
         return try await allFailures()
     }
 }
@@ -262,7 +262,7 @@ struct OutsideEffectTests {
             outside.note(effect, id)
         } _: { _, tills, _ in
             let id = try await tills[1].sendReceipt(5)
-            while started.value == 0 { await Task.yield() }
+            while started.value == 0 { try await Task.yieldUnlessCancelled() }
             #expect(try await tills[1].group.status().outbox == 1)
             try await tills[0].group.setRunsEffects(false)
             try await tills[1].group.setRunsEffects(true)
@@ -281,7 +281,7 @@ struct OutsideEffectTests {
             outside.note(effect, id)
         } _: { _, tills, _ in
             let id = try await tills[0].sendReceipt(5)
-            while started.value == 0 { await Task.yield() }
+            while started.value == 0 { try await Task.yieldUnlessCancelled() }
             try await tills[0].group.setRunsEffects(true)
             try await tills[0].emptyOutbox()
             #expect(outside.done.map(\.id) == [id])

@@ -17,7 +17,7 @@ private func withLocks(_ body: ([Locks.Handle]) async throws -> Void) async thro
 extension Locks.Handle {
     /// Waits until at least `count` locks have expired, and returns them.
     fileprivate func expired(atLeast count: Int) async throws -> [String] {
-        while try await allExpired().count < count { await Task.yield() }
+        while try await allExpired().count < count { try await Task.yieldUnlessCancelled() }
         return try await allExpired()
     }
 }

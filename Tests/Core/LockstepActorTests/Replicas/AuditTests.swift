@@ -70,7 +70,7 @@ struct AuditTests {
             for call in 0..<50 { _ = try await drifters[call % 3].step() }
             for drifter in drifters {
                 // The others may still be at it.
-                while try await drifter.group.status().updates < 50 { await Task.yield() }
+                while try await drifter.group.status().updates < 50 { try await Task.yieldUnlessCancelled() }
                 #expect(try await drifter.group.status().divergence == nil)
             }
         }

@@ -52,7 +52,7 @@ struct CanaryTests {
             let options = CanarySetting.dedicatedThread.options
             let slow = try await hostEverywhere("slow", on: nodes, options: options) { Slow(actorSystem: $0) }
             _ = try await slow[1].pipeline.pass(#function)
-            await latch.waitForArrivals(1)
+            try await latch.waitForArrivals(1)
             let query = Task.immediate { try await slow[0].reading(.leased).numbers() }
             await reachPoller(of: nodes[0])
             latch.open()
@@ -79,9 +79,11 @@ struct CanaryTests {
         let nodes = try await setting.cluster.found()
         let slow = try await hostEverywhere("slow", on: nodes, options: setting.options) { Slow(actorSystem: $0) }
         let call = try await slow[1].pipeline.pass(name)
-        await latch.waitForArrivals(1)
+        try await latch.waitForArrivals(1)
         await nodes[2].membership.leave(isAbrupt: true)
-        while try await slow[1].group.channel.onPoller({ loop, _ in !loop.isWedged }) { await Task.yield() }
+        while try await slow[1].group.channel.onPoller({ loop, _ in !loop.isWedged }) {
+            try await Task.yieldUnlessCancelled()
+        }
         #expect(latch.arrivals == 1)
         latch.open()
         #expect(try await call.value == 1)

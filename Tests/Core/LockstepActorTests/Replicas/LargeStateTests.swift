@@ -106,7 +106,7 @@ struct LargeStateTests {
             let handle = try await nodes[0].host("large", options: options) { SlowToHash(actorSystem: $0) }
             try await handle.fill(name)
             let hashing = Task { try await hash(handle) }
-            await latch.waitForArrivals(1)
+            try await latch.waitForArrivals(1)
             #expect(try await handle.grow() == 10_001)
             latch.open()
             try await hashing.value

@@ -46,7 +46,9 @@ import Testing
                     #expect(error?.code == .queryChangedState)
                     #expect(error?.message.contains("\"meddling(_:)\" of the group \"meddler\"") == true)
                 }
-                while log.lines.count(where: { $0.contains("meddling(_:)") }) < 2 { await Task.yield() }
+                while log.lines.count(where: { $0.contains("meddling(_:)") }) < 2 {
+                    try await Task.yieldUnlessCancelled()
+                }
                 // The other replica was not asked.
                 #expect(try await meddlers[1].meddling(0) == 0)
             }

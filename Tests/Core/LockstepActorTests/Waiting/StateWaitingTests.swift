@@ -33,7 +33,7 @@ struct StateWaitingTests {
             // Both updates are delivered at once, and only between them the level is reached.
             for level in 1...200 {
                 async let waiting: Int = beacons[0].group.wait { $0.brightness(above: level - 1) }
-                while try beacons[0].group.channel.queue.waiters.isEmpty { await Task.yield() }
+                while try beacons[0].group.channel.queue.waiters.isEmpty { try await Task.yieldUnlessCancelled() }
                 let lit = try await beacons[0].pipeline.light(level)
                 let dimmed = try await beacons[0].pipeline.dim()
                 #expect(try await waiting == level)
@@ -101,7 +101,9 @@ struct StateWaitingTests {
     func mayLastForEver() async throws {
         try await withBeacons(of: 1) { beacons in
             let waiting = Task { try await beacons[0].group.wait(timeout: .seconds(Int64.max)) { $0.reached(1) } }
-            while (try? beacons[0].group.channel.queue.waiters.isEmpty) != false { await Task.yield() }
+            while (try? beacons[0].group.channel.queue.waiters.isEmpty) != false {
+                try await Task.yieldUnlessCancelled()
+            }
             _ = try await beacons[0].light(1)
             try await waiting.value
         }
@@ -112,7 +114,7 @@ struct StateWaitingTests {
         try await withBeacons(of: 1) { beacons in
             let waiters = try beacons[0].group.channel.queue.waiters
             let task = Task { try await beacons[0].group.wait { $0.reached(1) } }
-            while waiters.isEmpty { await Task.yield() }
+            while waiters.isEmpty { try await Task.yieldUnlessCancelled() }
             task.cancel()
             await #expect(throws: CancellationError.self) { try await task.value }
             #expect(waiters.isEmpty)
@@ -124,7 +126,7 @@ struct StateWaitingTests {
         try await withCluster(of: 1) { nodes in
             let beacon = try await nodes[0].host("beacon") { Beacon(actorSystem: $0) }
             let waiting = Task { await code { try await beacon.group.wait { $0.reached(1) } } }
-            while try beacon.group.channel.queue.waiters.isEmpty { await Task.yield() }
+            while try beacon.group.channel.queue.waiters.isEmpty { try await Task.yieldUnlessCancelled() }
             await nodes[0].leave()
             #expect(await waiting.value == .notMember)
             #expect(await code { try await beacon.group.wait { $0.reached(1) } } == .notMember)

@@ -117,10 +117,10 @@ struct MixedBuildTests {
         let shop = try await nodes[0].host("shop", options: options) { New.Shop(actorSystem: $0) }
         let old = try await nodes[1].host("shop", options: options) { Old.Shop(actorSystem: $0) }
         try await shop.addLater(11, noteBytes: noteBytes)
-        while try await !shop.orders().contains(1) { await Task.yield() }
+        while try await !shop.orders().contains(1) { try await Task.yieldUnlessCancelled() }
         #expect(try await [old.orders(), shop.orders()] == [[1], [1]])
         await nodes[1].leave()
-        while try await shop.orders().count < 2 { await Task.yield() }
+        while try await shop.orders().count < 2 { try await Task.yieldUnlessCancelled() }
         #expect(try await shop.orders() == [1, 11])
         await leave(nodes)
     }

@@ -1,4 +1,5 @@
 import Glibc
+import LockstepCoreTesting
 import Synchronization
 import Testing
 
@@ -12,7 +13,7 @@ struct TerminationTests {
         await #expect(processExitsWith: .success) {
             let node = try await Node.join(NodeConfiguration(cluster: "first-\(getpid())", name: "a", expecting: 1))
             async let stay: Void = node.run()
-            while !Termination.isAwaited.load(ordering: .relaxed) { await Task.yield() }
+            while !Termination.isAwaited.load(ordering: .relaxed) { try await Task.yieldUnlessCancelled() }
             kill(getpid(), SIGTERM)
             try await stay
         }

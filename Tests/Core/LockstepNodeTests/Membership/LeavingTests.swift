@@ -63,7 +63,7 @@ struct LeavingTests {
             let latch = Latch.named(#function)
             defer { latch.open() }
             nodes[2].membership.resources.pollers.first.run { _ in latch.pass() }
-            await latch.waitForArrivals(1)
+            try await latch.waitForArrivals(1)
             try await nodes[0].lifecycle.incarnation.remove("c", isForced: false)
             #expect(try await ledgers[0].deposit(1, to: "x") == 2)
         }

@@ -1,5 +1,6 @@
 import Glibc
 import Lockstep
+import LockstepCoreTesting
 import Testing
 
 @testable import LockstepFixtures
@@ -50,7 +51,7 @@ struct RejoinProcessTests {
             let incarnation = child.node.membership.view.members.first { $0.name == "c" }?.incarnation
             let (acknowledged, unknown) = try await child.depositUntilExcluded()
             // The handle and the sequence of views remain valid after the rejoin.
-            while (try? await child.ledger.balance(of: "c")) == nil { await Task.yield() }
+            while (try? await child.ledger.balance(of: "c")) == nil { try await Task.yieldUnlessCancelled() }
             _ = try await child.ledger.deposit(1, to: "done")
             let view = try await child.node.view { $0.members.count == 3 }
             try check(view.members.last?.name == "c" && view.members.last?.incarnation != incarnation)
@@ -95,7 +96,7 @@ struct RejoinProcessTests {
 
     /// Stops the child in the middle of its calls, until the others have gone on without it. Returns its process.
     private func stopTheChild(of parent: Parent) async throws -> Int32 {
-        while try await parent.ledgers[0].balance(of: "c") < 10 { await Task.yield() }
+        while try await parent.ledgers[0].balance(of: "c") < 10 { try await Task.yieldUnlessCancelled() }
         let view = parent.nodes[0].membership.view
         let child = try #require(view.members.first { $0.name == "c" })
         #expect(kill(child.processID, SIGSTOP) == 0)

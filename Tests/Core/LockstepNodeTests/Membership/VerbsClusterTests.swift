@@ -405,7 +405,7 @@ struct VerbsProcessTests {
         async let b = rig.join("b", on: 2)
         let nodes = try await [a, b]
         let ledgers = try await hostLedger(on: nodes)
-        while try await ledgers[0].balance(of: "c") < 10 { await Task.yield() }
+        while try await ledgers[0].balance(of: "c") < 10 { try await Task.yieldUnlessCancelled() }
         let child = try #require(nodes[0].membership.view.members.first { $0.name == "c" })
         #expect(kill(child.processID, SIGKILL) == 0)
         let view = try await nodes[0].view { $0.members.count == 2 }

@@ -30,7 +30,7 @@ struct VerbsOneClusterTests {
             for _ in 0..<10 { _ = try await ledger.deposit(1, to: "x") }
         }
         for ledger in ledgers { #expect(try await ledger.balance(of: "x") == 20) }
-        while try await ledgers[0].balance(of: "c") < 10 { await Task.yield() }
+        while try await ledgers[0].balance(of: "c") < 10 { try await Task.yieldUnlessCancelled() }
 
         // A large update travels in blocks, which one receiver forwards to the other.
         let blobs = try await hostEverywhere("blobs", on: nodes) { Blobs(actorSystem: $0) }

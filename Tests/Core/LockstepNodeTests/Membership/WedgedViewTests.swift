@@ -1,3 +1,4 @@
+import LockstepCoreTesting
 import LockstepFabric
 import LockstepProtocol
 import Testing
@@ -48,7 +49,7 @@ struct WedgedViewTests {
         for node in nodes.prefix(2) { _ = try await node.view { $0.members.count == 2 } }
         try await tapes[0].post(number: 3)
         for tape in tapes.prefix(2) {
-            while try await tape.numbers().last != 3 { await Task.yield() }
+            while try await tape.numbers().last != 3 { try await Task.yieldUnlessCancelled() }
             let numbers = try await tape.numbers()
             #expect(numbers == Array(numbers.sorted().suffix(numbers.count)))
         }
@@ -110,6 +111,6 @@ struct WedgedViewTests {
     }
 
     private func wait(on node: Node, until isTrue: @escaping @Sendable (PollerLoop) -> Bool) async throws {
-        while try await !onPoller(of: node, isTrue) { await Task.yield() }
+        while try await !onPoller(of: node, isTrue) { try await Task.yieldUnlessCancelled() }
     }
 }

@@ -63,7 +63,7 @@ struct DedicatedThreadGroupTests {
             }
             let quick = try await hostEverywhere("quick", on: nodes) { Slow(actorSystem: $0) }
             async let passed = slow[0].pass(#function)
-            await latch.waitForArrivals(2)
+            try await latch.waitForArrivals(2)
             for number in 0..<10 {
                 _ = try await other[1].append(number)
                 _ = try await quick[0].append(number)
@@ -84,7 +84,7 @@ struct DedicatedThreadGroupTests {
             }
             let slow = try await hostEverywhere("slow", on: nodes, options: options) { Slow(actorSystem: $0) }
             let first = try await slow[0].pipeline.pass(#function)
-            await latch.waitForArrivals(2)
+            try await latch.waitForArrivals(2)
             // More than the rings and the backlogs hold: some wait for room.
             let begun = Counter()
             let sending = Task {
@@ -96,7 +96,7 @@ struct DedicatedThreadGroupTests {
                 return calls
             }
             // The backlog has room for six.
-            while begun.count.load(ordering: .relaxed) < 30 { await Task.yield() }
+            while begun.count.load(ordering: .relaxed) < 30 { try await Task.yieldUnlessCancelled() }
             latch.open()
             #expect(try await slow[1].group.outcome(of: try #require(first.id)) == .executed)
             for (index, call) in try await sending.value.enumerated() {
@@ -115,7 +115,7 @@ struct DedicatedThreadGroupTests {
             #expect(await code { _ = try await slow.numbers() } == .notExecuted)
             #expect(await code { _ = try await slow.reading(.local).numbers() } == .notExecuted)
             latch.open()
-            while try await slow.group.status().updates < 1 { await Task.yield() }
+            while try await slow.group.status().updates < 1 { try await Task.yieldUnlessCancelled() }
         }
     }
 
@@ -128,7 +128,7 @@ struct DedicatedThreadGroupTests {
             }
             let running = try await slow[0].pipeline.pass(#function)
             let behind = try await slow[0].pipeline.append(1)
-            await latch.waitForArrivals(2)
+            try await latch.waitForArrivals(2)
             await nodes[0].leave()
             #expect(await code { _ = try await running.value } == .outcomeUnknown)
             #expect(await code { _ = try await behind.value } == .outcomeUnknown)
@@ -146,7 +146,7 @@ struct DedicatedThreadGroupTests {
                 Slow(actorSystem: $0)
             }
             let running = try await slow[0].pipeline.pass(#function)
-            await latch.waitForArrivals(2)
+            try await latch.waitForArrivals(2)
             await nodes[1].leave()
             _ = try await nodes[0].view { $0.members.count == 1 }
             latch.open()
@@ -169,10 +169,10 @@ struct DedicatedThreadGroupTests {
         let first = try await make(nodes[0])
         _ = try await other
         let running = try await first.pipeline.pass(latch)
-        await Latch.named(latch).waitForArrivals(2)
+        try await Latch.named(latch).waitForArrivals(2)
         let late = try await cluster.join("late")
         async let newcomer = make(late)
-        while try first.group.channel.queue.refusal == nil { await Task.yield() }
+        while try first.group.channel.queue.refusal == nil { try await Task.yieldUnlessCancelled() }
         try await body(nodes[0], running)
         Latch.named(latch).open()
         _ = try await newcomer

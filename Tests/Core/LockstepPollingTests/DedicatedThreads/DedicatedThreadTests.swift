@@ -1,3 +1,4 @@
+import LockstepCoreTesting
 import LockstepProtocol
 import Synchronization
 import Testing
@@ -54,7 +55,7 @@ struct DedicatedThreadTests {
         let positions = Positions()
         let thread = try makeThread(latch, positions, backlogMax: 300)
         thread.put(message(0, 36))
-        await latch.waitForArrivals(1)
+        try await latch.waitForArrivals(1)
         // The first is not in the backlog any more.
         #expect(thread.room() == 300)
         for position in 1...3 { #expect(thread.put(message(UInt64(position), 36)) == 100) }
@@ -74,7 +75,7 @@ struct DedicatedThreadTests {
         let positions = Positions()
         let thread = try makeThread(latch, positions, backlogMax: 300)
         for position in 0..<3 { thread.put(message(UInt64(position), 0)) }
-        await latch.waitForArrivals(1)
+        try await latch.waitForArrivals(1)
         thread.end()
         thread.put(message(3, 0))
         latch.open()
@@ -92,6 +93,6 @@ struct DedicatedThreadTests {
             weakThread = thread
             thread.end()
         }
-        while weakThread != nil { await Task.yield() }
+        while weakThread != nil { try await Task.yieldUnlessCancelled() }
     }
 }

@@ -20,7 +20,7 @@ struct FullRingTests {
                         finished.raise()
                     }
                 }
-                while finished.value < Self.room { await Task.yield() }
+                while finished.value < Self.room { try await Task.yieldUnlessCancelled() }
                 await reachPoller(of: nodes[0])
                 #expect(finished.value == Self.room)
                 return tasks
@@ -173,10 +173,10 @@ struct FullRingTests {
                 var slow = try await tapes[0].status().slow
                 while slow.map(\.name) != ["c"] { slow = try await tapes[0].status().slow }
                 #expect(slow[0].positions > 0 && slow[0].duration >= .zero)
-                while try await tapes[1].status().slow.map(\.name) != ["c"] { await Task.yield() }
+                while try await tapes[1].status().slow.map(\.name) != ["c"] { try await Task.yieldUnlessCancelled() }
             }
             for tape in tapes {
-                while try await !tape.status().slow.isEmpty { await Task.yield() }
+                while try await !tape.status().slow.isEmpty { try await Task.yieldUnlessCancelled() }
             }
         }
     }

@@ -98,7 +98,7 @@ struct HelpTests {
             let group = try await node.hostRaw("echo") { Echo(answers: answers) }
             answers.group.withLock { $0 = group }
             for _ in 0..<20 { try await group.send(byteCount: 1) { $0.storeBytes(of: 1, as: UInt8.self) } }
-            while answers.positions.withLock({ $0.count }) < 20 { await Task.yield() }
+            while answers.positions.withLock({ $0.count }) < 20 { try await Task.yieldUnlessCancelled() }
             let positions = answers.positions.withLock { $0 }
             #expect(Set(positions).count == 20)
             #expect(try await group.read { $0.received } == 40)

@@ -201,7 +201,7 @@ struct RawGroupTests {
             #expect(await code { _ = try await silent.deposit(1, to: "x") } == .notSender)
             #expect(try await silent.balance(of: "x") == 0)
             for round in 1...20 { #expect(try await sender.deposit(1, to: "x") == round) }
-            while try await silent.group.status().updates < 20 { await Task.yield() }
+            while try await silent.group.status().updates < 20 { try await Task.yieldUnlessCancelled() }
             let hashes = [try await sender.group.stateHash(), try await silent.group.stateHash()]
             #expect(hashes[0] == hashes[1])
         }

@@ -122,7 +122,7 @@ struct PollersTests {
         let nodes = try await ClusterFixture(size: 1).found()
         let poller = nodes[0].lifecycle.incarnation.registry.pollers.first
         await leave(nodes)
-        while poller.run({ _ in }) { await Task.yield() }
+        while poller.run({ _ in }) { try await Task.yieldUnlessCancelled() }
         // The poller's own thread runs the first jobs after its end.
         for _ in 0..<20 {
             let thread = currentThread()

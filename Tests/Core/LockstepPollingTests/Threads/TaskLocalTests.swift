@@ -46,7 +46,7 @@ struct TaskLocalTests {
                     }
                 }
             }
-            while try await group.group.status().outbox > 0 { await Task.yield() }
+            while try await group.group.status().outbox > 0 { try await Task.yieldUnlessCancelled() }
             #expect(seen.withLock { $0 } == Array(repeating: "none", count: 40))
         }
     }

@@ -55,7 +55,7 @@ struct WatchdogTests {
             #expect(await code { _ = try await slow.numbers() } == .notExecuted)
             try await log.wait(for: "an update takes long", "pass(_:)", "bytes")
             latch.open()
-            while try await slow.numbers() != [1, 0, 2] { await Task.yield() }
+            while try await slow.numbers() != [1, 0, 2] { try await Task.yieldUnlessCancelled() }
         }
     }
 
@@ -137,7 +137,9 @@ struct WatchdogTests {
             let call = try await slow[0].pipeline.passFirst(#function)
             try await log.wait(for: "its thread is stuck", "passFirst(_:)")
             _ = try? await call.value
-            while nodes.count(where: { $0.membership.view.members.count == 2 }) < 2 { await Task.yield() }
+            while nodes.count(where: { $0.membership.view.members.count == 2 }) < 2 {
+                try await Task.yieldUnlessCancelled()
+            }
         }
     }
 
