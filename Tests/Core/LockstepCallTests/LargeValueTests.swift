@@ -117,8 +117,8 @@ struct LargeValueTests {
     func interleaving() async throws {
         try await withCluster(of: 2, configure: useShortParts) { nodes in
             let vault = try await hostEverywhere("vault", on: nodes) { Vault(actorSystem: $0) }[0]
-            let long = Task { try await vault.put(value(50_000_000)) }
-            while try await partBytes(of: vault) == 0 {}
+            let long = Task { try await vault.put(value(10_000_000)) }
+            while try await partBytes(of: vault) == 0 { try Task.checkCancellation() }
             #expect(try await vault.count() == 1)
             #expect(try await vault.put(value(5000, seed: 1)).isEmpty)
             #expect(try await long.value == value(5000, seed: 1))
@@ -130,11 +130,11 @@ struct LargeValueTests {
         try await withTestCluster(of: 3, durable: true, configure: useShortParts) { cluster in
             let vault = try await cluster.host("vault") { Vault(actorSystem: $0) }
             let long = Task { [sender = try vault["c"]] in try await sender.put(value(200_000_000)) }
-            while try await partBytes(of: vault["a"]) == 0 {}
+            while try await partBytes(of: vault["a"]) == 0 { try Task.checkCancellation() }
             try await vault["a"].group.takeSnapshot()
             if crashes { try await cluster.crash(["c"]) } else { long.cancel() }
             await #expect(throws: (any Error).self) { try await long.value }
-            while try await partBytes(of: vault["a"]) > 0 {}
+            while try await partBytes(of: vault["a"]) > 0 { try Task.checkCancellation() }
             try await cluster.restart()
             #expect(try await vault["a"].count() == 1)
             #expect(try await partBytes(of: vault["a"]) == 0)
@@ -191,7 +191,7 @@ struct LargeValueTests {
             let node = try await cluster.start("a") { useShortParts(&$0) }[0]
             let vault = try await node.host("vault", options: DurableCluster.options) { Vault(actorSystem: $0) }
             let long = Task { try await vault.put(value(20_000_000)) }
-            while try await partBytes(of: vault) == 0 {}
+            while try await partBytes(of: vault) == 0 { try Task.checkCancellation() }
             let version = try await vault.group.takeSnapshot()
             _ = try await long.value
             try #require(try await vault.group.status().updates > version)

@@ -105,7 +105,7 @@ struct ClientServerTests {
     func clientWithoutGreetingIsDisconnected() async throws {
         try await withNode { _, address in
             let silent = try await RawClient(to: address, in: cluster.name, greets: false)
-            while try await silent.next() != nil {}
+            while try await silent.next() != nil { try Task.checkCancellation() }
         }
     }
 }

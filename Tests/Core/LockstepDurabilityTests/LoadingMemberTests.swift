@@ -44,7 +44,9 @@ struct LoadingMemberTests {
             defer { for latch in latches { Latch.named(latch).open() } }
             let node = try await cluster.start("a")[0]
             let loading = try await host(on: node)
-            while try await loading.group.status().load.map({ $0.fraction > 0 }) != true {}
+            while try await loading.group.status().load.map({ $0.fraction > 0 }) != true {
+                try Task.checkCancellation()
+            }
             let log = try #require(node.lifecycle.incarnation.registry.pollers.log)
             log.end(because: .hasLeft)
             Latch.named(latches[0]).open()
@@ -84,7 +86,7 @@ struct LoadingMemberTests {
             let handler = ClientRequestHandler(node: "c", registry: late.lifecycle.incarnation.registry)
             await handler.begin(.keep("steps", SessionKey(opened: 1, nonce: 1)), as: 1) { answer.succeed($0) }
             #expect("\(try await answer.value(as: ClientMessage.self))".contains("did not run the call"))
-            while try await loading.group.status().load == nil {}
+            while try await loading.group.status().load == nil { try Task.checkCancellation() }
             for _ in 0..<400 { try await handles[0].step() }
             Latch.named(cluster.name).open()
 
@@ -135,7 +137,7 @@ struct LoadingMemberTests {
             Turnstile.Token.closedLatches.withLock { $0.append(cluster.name) }
             defer { Latch.named(cluster.name).open() }
             let loading = try await host(on: cluster.start("c")[0])
-            while try await loading.group.status().load == nil {}
+            while try await loading.group.status().load == nil { try Task.checkCancellation() }
 
             for count in 3...30 {
                 try await turnstile.put(Turnstile.Token(latch: "open"))

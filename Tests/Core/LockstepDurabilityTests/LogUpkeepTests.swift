@@ -165,7 +165,7 @@ struct LogUpkeepTests {
             Turnstile.Token.closedLatches.withLock { $0.append(cluster.name) }
             let second = try await host()
             defer { Latch.named(cluster.name).open() }
-            while try await second.group.status().load == nil {}
+            while try await second.group.status().load == nil { try Task.checkCancellation() }
             let error = await #expect(throws: LockstepError.self) { try await second.within(.milliseconds(20)).count() }
             #expect(error?.message.contains(/still loading the group from its disk: \d+ %/) == true)
             var configuration = ClientConfiguration(cluster: cluster.name)

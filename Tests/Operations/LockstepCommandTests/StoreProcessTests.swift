@@ -71,7 +71,7 @@ struct StoreProcessTests {
             ])
         _ = try await command.line(within: processTimeout) { $0.contains("accepts Redis clients") }
         let fill = "for i = 1, 500 do redis.call('set', redis.call('incr', 'count'), string.rep('x', 2000)) end"
-        while try await !ask(0, "EVAL \"\(fill)\" 0").hasPrefix("-OOM") {}
+        while try await !ask(0, "EVAL \"\(fill)\" 0").hasPrefix("-OOM") { try Task.checkCancellation() }
         _ = try await ask(0, "EVAL \"for i = 1, redis.call('get', 'count'), 2 do redis.call('del', i) end\" 0")
         while try await ask(0, "SET a 1") != "+OK" { try await Task.sleep(for: .milliseconds(100)) }
         withExtendedLifetime((command, folder)) {}

@@ -304,7 +304,7 @@ struct ServerTests {
             #expect(try await store.clients[0]("CONFIG SET cluster-enabled yes") == "OK")
             try await store.namespaces[0].resize(toShards: 3)
             for (node, client) in store.clients.enumerated() {
-                while try await !client("INFO cluster").contains("cluster_enabled:1") {}
+                while try await !client("INFO cluster").contains("cluster_enabled:1") { try Task.checkCancellation() }
                 #expect(try await load(returning: 1, through: node) == "one")
                 #expect(try await load(returning: 2, through: node).contains("already exists"))
                 #expect(try await client("CLUSTER INFO").contains("cluster_size:3"))

@@ -154,7 +154,7 @@ struct FoundingTests {
         }
         #expect(duringHang == ["192.0.2.1"])
         latch.signal()
-        while try await lookUp({ _ in [second] }) != ["192.0.2.2"] {}
+        while try await lookUp({ _ in [second] }) != ["192.0.2.2"] { try Task.checkCancellation() }
     }
 
     @Test("A node that lacks a majority of the seeds names them before it names any lossy step")

@@ -145,7 +145,7 @@ struct ViewAwareTests {
             if done.count == 2 { break }
         }
         #expect(Set(done.values) == [.freed("x"), .freed("y")])
-        while try await locks[0].expirations() < 2 {}
+        while try await locks[0].expirations() < 2 { try Task.checkCancellation() }
         #expect(try await locks[1].expirations() == 2)
         await leave(nodes)
     }
