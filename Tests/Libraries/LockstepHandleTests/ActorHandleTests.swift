@@ -275,6 +275,7 @@ struct ActorHandleTests {
             let client = try await cluster["a"].connectClient()
             let pantry = try await client.group(Pantry.self, "pantry")
             let jars = try await client.shards(Jar.self, "jars")
+            _ = try await (client.group(Pantry.self, "pantry"), client.shards(Jar.self, "jars"))
             #expect(try await pantry.itself().visitor() == pantry.visitor())
             #expect(try await pantry.allJars()["tips"].visitor() == jars["tips"].visitor())
             #expect(try await Pantry.resolve(id: "pantry", using: client.actorSystem).visitor() == pantry.visitor())
@@ -295,15 +296,18 @@ struct ActorHandleTests {
         }
     }
 
-    @Test("The changes of a received handle that has made no call yet begin without a gap")
+    @Test("A client's changes begin at the present, also if the handle has made no call yet")
     func changesBeforeFirstCall() async throws {
         try await withTestCluster(of: 1) { cluster in
             _ = try await hostPantry(on: cluster["a"])
             let cellar = try await hostPantry(on: cluster["a"], as: "cellar")
             let pantry = try await cluster["a"].connectClient().group(Pantry.self, "pantry")
-            let changes = try await pantry.neighbor("cellar").changes
-            try await cellar.keep(Jar.Sharded(named: "jars")["tips"])
-            #expect(try await firstChange(in: changes) == 1)
+            for count in [2, 4] {
+                try await cellar.keep(Jar.Sharded(named: "jars")["earlier \(count)"])
+                let changes = try await pantry.neighbor("cellar").changes
+                try await cellar.keep(Jar.Sharded(named: "jars")["later \(count)"])
+                #expect(try await firstChange(in: changes) == count)
+            }
         }
     }
 
@@ -369,6 +373,24 @@ struct ActorHandleTests {
             #expect(await code { try await pantry.neighbor("cellar").fillLast() } == .groupDeleted)
             _ = try await hostPantry(on: cluster["a"], as: "cellar")
             #expect(try await pantry.neighbor("cellar").count() == 0)
+        }
+    }
+
+    @Test(
+        "A client's new handles reach shards that were deleted and hosted again, while it keeps a handle of the deleted shards"
+    )
+    func shardsHostedAgain() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            _ = try await (hostPantry(on: cluster["a"]), hostJars(on: cluster["a"]))
+            let client = try await cluster["a"].connectClient()
+            let pantry = try await client.group(Pantry.self, "pantry")
+            let deleted = try await client.shards(Jar.self, "jars")
+            _ = try await deleted["tips"].add(1)
+            for name in ["jars/0", "jars/1", "jars"] as [GroupID] { try await cluster["a"].delete(name) }
+            #expect(await code { _ = try await pantry.allJars()["tips"].add(1) } == .groupDeleted)
+            _ = try await hostJars(on: cluster["a"])
+            #expect(try await pantry.allJars()["tips"].add(1) == 1)
+            #expect(await code { _ = try await deleted["tips"].add(1) } == .groupDeleted)
         }
     }
 }

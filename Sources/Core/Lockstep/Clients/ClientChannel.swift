@@ -304,10 +304,10 @@ final class ClientChannel: ClientCalling {
         return session.changes.feed
     }
 
-    func presentCursor() async throws -> ChangeCursor {
-        let answer = try await inSession(within: .max) { _ in
+    func presentCursor(within timeout: Int64) async throws -> ChangeCursor {
+        let answer = try await inSession(within: timeout) { timeout in
             let reply = PendingReply(onCancel: .ends)
-            submit(.keep, reply)
+            submit(.keep, reply, deadline: Self.deadline(timeout))
             return try await reply.value(as: ClientAnswer.self)
         }
         return .end(of: answer.version, in: answer.history)

@@ -5,10 +5,21 @@ final class ClientReferences: ReferenceDirectory {
     private struct Entry {
         /// The route that this directory has made.
         var kept: (any ReferenceRoute)?
-        /// The route of a handle that the program has opened. Its session ends when the program releases that handle.
-        weak var borrowed: (any ReferenceRoute)?
+        /// The routes of the handles that the program has opened, oldest first. Their sessions end when the program releases those handles.
+        var borrowed: [WeakRoute] = []
 
-        var route: (any ReferenceRoute)? { kept ?? borrowed }
+        /// The route that has been in use for the longest time, so that its caller stays the same client.
+        var route: (any ReferenceRoute)? { kept ?? borrowed.lazy.compactMap(\.value).first }
+
+        /// Forgets the routes that were released, and those of a deleted actor, whose name may have been hosted again.
+        mutating func removeEndedRoutes() {
+            if kept?.isDeleted == true { kept = nil }
+            borrowed.removeAll { $0.value?.isDeleted != false }
+        }
+    }
+
+    private struct WeakRoute {
+        weak var value: (any ReferenceRoute)?
     }
 
     private let core: ClientCore
@@ -27,26 +38,21 @@ final class ClientReferences: ReferenceDirectory {
 
     // MARK: - The table
 
-    /// Offers the route of a handle that the program has opened. A route that the directory has made stays in use, so that its caller stays the same client.
+    /// Offers the route of a handle that the program has opened.
     func share(_ route: any ReferenceRoute, to name: GroupID, of type: Any.Type) {
         entries.withLock { entries in
             entries = entries.filter { $0.value.values.contains { $0.route != nil } }
-            forgetIfDeleted(name, in: &entries)
-            entries[name, default: [:]][ObjectIdentifier(type), default: Entry()].borrowed = route
+            entries[name]?[ObjectIdentifier(type)]?.removeEndedRoutes()
+            entries[name, default: [:]][ObjectIdentifier(type), default: Entry()].borrowed.append(
+                WeakRoute(value: route))
         }
     }
 
     private func knownRoute(to name: GroupID, of type: Any.Type) -> (any ReferenceRoute)? {
         entries.withLock { entries in
-            forgetIfDeleted(name, in: &entries)
+            entries[name]?[ObjectIdentifier(type)]?.removeEndedRoutes()
             return entries[name]?[ObjectIdentifier(type)]?.route
         }
-    }
-
-    /// Forgets the routes of a group that was deleted, because the name may have been hosted again.
-    private func forgetIfDeleted(_ name: GroupID, in entries: inout [GroupID: [ObjectIdentifier: Entry]]) {
-        let isDeleted = entries[name]?.values.contains { ($0.route as? ClientChannel)?.isDeleted == true }
-        if isDeleted == true { entries[name] = nil }
     }
 
     /// Returns a new route, or the route that another task has added meanwhile.
@@ -110,12 +116,10 @@ final class ClientReferences: ReferenceDirectory {
         default: return false
         }
         entries.withLock { entries in
-            guard entries[group]?[ObjectIdentifier(type)]?.route === route else { return }
-            if error.code == .groupDeleted {
-                entries[group] = nil
-            } else {
-                entries[group]?[ObjectIdentifier(type)] = nil
-            }
+            guard entries[group]?[ObjectIdentifier(type)]?.kept === route else { return }
+            entries[group]?[ObjectIdentifier(type)]?.kept = nil
+            // The route of shards has asked this directory for the route of their map.
+            if error.code == .groupDeleted { entries[group] = entries[group]?.filter { $0.value.kept == nil } }
         }
         return error.code != .groupDeleted
     }

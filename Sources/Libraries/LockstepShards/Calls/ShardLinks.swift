@@ -39,6 +39,7 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
     private let openShard: Open
     private let map: ShardMap.Handle
     private let entries = Mutex<[Int: Entry]>([:])
+    private let hasMetDeletion = Atomic(false)
 
     init(map: ShardMap.Handle, _ open: @escaping Open) {
         referenceScope = map.group.referenceScope
@@ -52,6 +53,15 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
     /// True once this member has left its cluster for good.
     var hasLeft: Bool { map.group.hasLeft }
 
+    /// True once a call has found the map or a shard deleted.
+    var isDeleted: Bool { hasMetDeletion.load(ordering: .relaxed) }
+
+    /// Notes an error that says that a group was deleted, and returns that error.
+    private func noting(_ error: any Error) -> any Error {
+        if (error as? LockstepError)?.code == .groupDeleted { hasMetDeletion.store(true, ordering: .relaxed) }
+        return error
+    }
+
     /// Runs `body` with a shard's group. If a client's session has ended, and so nothing has run, it runs `body` again in a new session.
     ///
     /// - Parameter deadline: The time until which the call waits for the group to open.
@@ -63,6 +73,8 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
         } catch let error as LockstepError where error.code == .sessionExpired {
             entries.withLock { $0[shard] = nil }
             return try await body(group(shard, by: deadline))
+        } catch {
+            throw noting(error)
         }
     }
 
@@ -72,7 +84,7 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
     ) async throws -> Value {
         var group = map.group
         group.timeout = timeout
-        return try await body(ShardControl(ShardMap.Handle(group), self))
+        do { return try await body(ShardControl(ShardMap.Handle(group), self)) } catch { throw noting(error) }
     }
 
     nonisolated(nonsending) func group(_ shard: Int, by deadline: Int64? = nil) async throws -> Group<Replica> {
@@ -102,7 +114,7 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
             return group
         } catch {
             entries.withLock { $0[shard] = nil }
-            throw error
+            throw noting(error)
         }
     }
 

@@ -31,6 +31,8 @@ final class ShardRoute<Replica: ReplicatedActor>: ReferenceRoute {
 
     private var shards: Shards<Replica> { Shards(self) }
 
+    var isDeleted: Bool { groups.isDeleted }
+
     var actorType: Any.Type? { Replica.self == DynamicActor.self ? nil : Replica.self }
 
     nonisolated(nonsending) func result<Value: Codable & Sendable>(of call: ReferenceCall) async throws -> Value {

@@ -76,11 +76,6 @@ private final class GroupLife: Sendable {
     }
 }
 
-extension CallChannel {
-    /// True if the group was deleted.
-    var isDeleted: Bool { current.queue.state.withLock { $0.failure?.code == .groupDeleted } }
-}
-
 extension Incarnation {
     /// Deletes a group for `lockstep group delete`, which reports a misspelt name.
     func deleteExisting(_ group: GroupID) async throws {

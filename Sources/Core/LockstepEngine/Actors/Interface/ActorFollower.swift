@@ -48,9 +48,12 @@ private struct GroupFollower<Replica: ReplicatedActor>: ActorFollower {
     func snapshot(of query: InterceptedCall) async throws -> [UInt8] { try await group.query(query.call, .snapshot) }
 
     nonisolated(nonsending) func changes(after cursor: ChangeCursor?) async throws -> Changes<Replica.Change> {
-        // A received handle may have no session yet, and its reader would begin with a gap.
-        if case .client(let client) = group.way { try await client.renewExpiredSession(within: group.timeout) }
-        guard let cursor else { return group.changes }
+        guard case .client(let client) = group.way else {
+            return if let cursor { group.changes(after: cursor) } else { group.changes }
+        }
+        // A client knows the group only up to its last answer, and a received handle may have no session yet.
+        guard let cursor else { return group.changes(after: try await client.presentCursor(within: group.timeout)) }
+        try await client.renewExpiredSession(within: group.timeout)
         return group.changes(after: cursor)
     }
 }

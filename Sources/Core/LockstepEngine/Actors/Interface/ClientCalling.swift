@@ -62,7 +62,7 @@ package protocol ClientCalling: AnyObject, Sendable {
     func watch(after cursor: ChangeCursor?) -> ChangeFeed
 
     /// Returns a cursor after every update that has run on any member before this call.
-    func presentCursor() async throws -> ChangeCursor
+    func presentCursor(within timeout: Int64) async throws -> ChangeCursor
 
     /// Ends the session in the client, and leaves it to the group to end the session there.
     func abandon()

@@ -94,7 +94,7 @@ extension Group {
 
     /// Returns the cursor after all updates that have run on any member.
     fileprivate func presentCursor() async throws -> ChangeCursor {
-        if case .client(let client) = way { return try await client.presentCursor() }
+        if case .client(let client) = way { return try await client.presentCursor(within: timeout) }
         return try await outlivingInterruptions {
             let channel = try self.channel
             let waiter = StateWaiter { actor, reply in

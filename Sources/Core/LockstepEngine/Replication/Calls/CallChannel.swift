@@ -68,6 +68,9 @@ package final class CallChannel: Sendable {
     /// The group's channel for the node's present incarnation.
     package var current: CallChannel { isCurrent ? self : successor.withLock { $0 } ?? self }
 
+    /// True if the group was deleted.
+    package var isDeleted: Bool { current.queue.state.withLock { $0.failure?.code == .groupDeleted } }
+
     /// Redirects all later calls to `channel`.
     package func supersede(by channel: CallChannel) {
         successor.withLock { $0 = channel }

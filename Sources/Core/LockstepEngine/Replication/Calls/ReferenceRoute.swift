@@ -25,6 +25,8 @@ package protocol ReferenceRoute: AnyObject, Sendable {
     /// The actor's type; nil if the route knows only its schema.
     var actorType: Any.Type? { get }
     var referenceMethods: ReferenceMethods { get }
+    /// True once the actor is known to be deleted.
+    var isDeleted: Bool { get }
 
     nonisolated(nonsending) func result<Value: Codable & Sendable>(of call: ReferenceCall) async throws -> Value
 
