@@ -225,7 +225,7 @@ extension Interpreter {
                     response.denial = denial
                     throw CommandError("ACL failure in script: \(denial.message)")
                 }
-                if !mayWrite, command.flags.contains(.write) {
+                if !mayWrite, !command.flags.isDisjoint(with: [.write, .publishes]) {
                     throw CommandError("Write commands are not allowed from read-only scripts.")
                 }
                 if !mayGrow, command.flags.contains(.grow) { throw self.request.growthError }
