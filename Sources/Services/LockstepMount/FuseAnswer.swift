@@ -13,5 +13,6 @@ enum FuseAnswer: Sendable {
     case created(FileAttributes, handle: UInt64)
     case bytes([UInt8])
     case written(Int)
+    case offset(Int)
     case conflict(FileLock?)
 }

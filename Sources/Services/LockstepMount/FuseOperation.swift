@@ -3,6 +3,13 @@ import LockstepFiles
 
 /// A request of the kernel, copied out of the memory of libfuse. Files are named by their inode numbers.
 enum FuseOperation: Sendable {
+    /// An offset in an open file.
+    struct Place: Sendable {
+        let file: UInt64
+        let handle: UInt64
+        let offset: Int
+    }
+
     case lookUp(Location)
     /// With a handle, the kernel is about to read or to seek.
     case attributes(UInt64, handle: UInt64?)
@@ -21,6 +28,9 @@ enum FuseOperation: Sendable {
     case read(UInt64, handle: UInt64, offset: Int, count: Int)
     /// Without an offset, the bytes are appended.
     case write(Blob, file: UInt64, handle: UInt64, offset: Int?)
+    case copy(from: Place, to: Place, count: Int)
+    /// `SEEK_DATA` or `SEEK_HOLE`. The kernel answers the other kinds of seek itself.
+    case seek(UInt64, offset: Int, findsData: Bool)
     /// A process closes one of its descriptors.
     case flush(UInt64, handle: UInt64, owner: UInt64)
     /// The last descriptor of an open file is closed.

@@ -59,6 +59,7 @@ struct FuseRequest: @unchecked Sendable {
             case .created(let attributes, let handle): libfuse.reply_create(pointer, entry(attributes), file(handle))
             case .bytes(let bytes): send(bytes)
             case .written(let count): libfuse.reply_write(pointer, count)
+            case .offset(let offset): libfuse.reply_lseek(pointer, offset)
             case .conflict(let lock): libfuse.reply_lock(pointer, [flock(lock)])
             }
         return result == 0

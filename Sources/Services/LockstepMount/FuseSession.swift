@@ -15,6 +15,8 @@ var libfuse: lockstep_fuse { loaded!.pointee }
 final class FuseSession: @unchecked Sendable {
     /// The longest wait for a request. Another thread may get the signal that ends the session, which does not end the wait.
     private static let pollMilliseconds: Int32 = 200
+    /// The value of `SEEK_DATA`, which Glibc's module does not export.
+    private static let seekData: Int32 = 3
     /// The meaning of the flags of `renameat2`, for those flags that are supported.
     private static let moveRules: [UInt32: MoveRule] = [
         0: .replace,
@@ -174,6 +176,15 @@ final class FuseSession: @unchecked Sendable {
             // Only the tree knows the end of the file, because another mount may have appended.
             let appends = fi!.pointee.flags & O_APPEND != 0
             pass(req, .write(content, file: ino, handle: fi!.pointee.fh, offset: appends ? nil : off))
+        }
+        // Without this operation, the kernel would copy from its page cache, which may have old bytes.
+        operations.copy_file_range = { req, inoIn, offIn, fiIn, inoOut, offOut, fiOut, len, _ in
+            let source = FuseOperation.Place(file: inoIn, handle: fiIn!.pointee.fh, offset: offIn)
+            let destination = FuseOperation.Place(file: inoOut, handle: fiOut!.pointee.fh, offset: offOut)
+            pass(req, .copy(from: source, to: destination, count: len))
+        }
+        operations.lseek = { req, ino, off, whence, _ in
+            pass(req, .seek(ino, offset: off, findsData: whence == FuseSession.seekData))
         }
         operations.flush = { req, ino, fi in
             pass(req, .flush(ino, handle: fi!.pointee.fh, owner: fi!.pointee.lock_owner))

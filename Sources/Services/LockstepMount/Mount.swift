@@ -47,6 +47,8 @@ package final class Mount: Sendable {
     /// reports the closing of a file only after `close` has returned.
     private static let busyTimeout = Duration.seconds(1)
 
+    /// The most bytes of one `copy_file_range`, as of one read or write of the kernel. A program repeats the call for the rest.
+    private static let copiedBytesMax = 1 << 20
     /// The size of the shortest `fuse_dirent`: 24 bytes, and a name that is padded to eight.
     private static let direntBytesMin = 32
 
@@ -259,6 +261,20 @@ package final class Mount: Sendable {
         case .write(let bytes, let file, let handle, let offset):
             _ = try await tree.call { try await $0.write(bytes, to: Location(file), at: offset, handle: handle) }
             return .written(bytes.count)
+        case .copy(let source, let destination, let count):
+            let bytes = try await read(
+                source.file, through: source.handle, from: source.offset, count: min(count, Self.copiedBytesMax))
+            _ = try await tree.call {
+                try await $0.write(
+                    Blob(bytes), to: Location(destination.file), at: destination.offset, handle: destination.handle)
+            }
+            return .written(bytes.count)
+        case .seek(let file, let offset, let findsData):
+            let found =
+                findsData
+                ? try await tree.call { try await $0.firstData(in: Location(file), from: offset) }
+                : try await firstHole(in: file, from: offset)
+            return found.map(FuseAnswer.offset) ?? .status(ENXIO)
         case .flush(let file, let handle, let owner):
             // Closing any descriptor of a file releases all record locks that the process has on that file.
             guard forgetLockers(of: file, where: { $0.owner == owner }) else { break }
@@ -361,6 +377,16 @@ package final class Mount: Sendable {
             try await reopen(handle)
             return try await attempt()
         }
+    }
+
+    /// Returns the first offset from `offset` on at which a file has a hole or ends; nil for an offset outside the file.
+    private nonisolated(nonsending) func firstHole(in file: UInt64, from offset: Int) async throws -> Int? {
+        var start = offset
+        while let end = try await tree.call({ try await $0.endOfData(in: Location(file), from: start) }) {
+            if end.isHole { return end.offset }
+            start = end.offset
+        }
+        return nil
     }
 
     /// Opens the handle of a reader again after its session has ended, unless the reader may have lost a lock, or the file has changed.

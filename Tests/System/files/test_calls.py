@@ -129,6 +129,33 @@ def test_sendfile_after_an_open_sends_the_present_bytes(folders, tmp_path):
         assert (tmp_path / "copy").read_bytes() == text
 
 
+def test_copy_file_range_copies_what_another_mount_has_written_since_the_open(folders):
+    size = 3_000_000
+    (folders[0] / "a").write_bytes(bytes(size))
+    with open(folders[1] / "a", "rb") as source, open(folders[0] / "a", "r+b", buffering=0) as writer:
+        for text in [b"1" * size, b"2" * size]:
+            os.pwrite(writer.fileno(), text, 0)
+            with open(folders[1] / "copy", "wb") as copy:
+                offset = 0
+                while count := os.copy_file_range(source.fileno(), copy.fileno(), size, offset):
+                    offset += count
+            assert (folders[0] / "copy").read_bytes() == text
+
+
+def test_a_seek_finds_the_data_and_the_holes_of_a_sparse_file(folders):
+    block = 32 << 10
+    with open(folders[0] / "a", "wb", buffering=0) as writer, open(folders[1] / "a", "rb", buffering=0) as reader:
+        os.pwrite(writer.fileno(), b"x" * 2 * block, 10 * block)
+        os.pwrite(writer.fileno(), b"y", 1 << 40)
+        assert [reader.seek(offset, os.SEEK_DATA) for offset in [0, 11 * block + 1, 12 * block]] == [10 * block, 11 * block + 1, 1 << 40]
+        assert [reader.seek(offset, os.SEEK_HOLE) for offset in [5, 10 * block + 1, 1 << 40]] == [5, 12 * block, (1 << 40) + 1]
+        writer.truncate(1 << 41)
+        for offset, whence in [((1 << 40) + block, os.SEEK_DATA), (1 << 41, os.SEEK_HOLE)]:
+            with pytest.raises(OSError) as refusal:
+                reader.seek(offset, whence)
+            assert refusal.value.errno == errno.ENXIO
+
+
 def test_an_append_that_the_kernel_does_not_announce_goes_to_the_size_of_the_last_stat(folders):
     """The kernel hides RWF_APPEND from the mount, so only the second write is sure to append."""
     with open(folders[0] / "a", "wb", buffering=0) as file:

@@ -9,7 +9,7 @@
     each(add_direntry) each(opt_free_args) each(reply_attr) each(reply_buf) each(reply_create) each(reply_entry) each(reply_err)         \
     each(reply_lock) each(reply_open) each(reply_readlink) each(reply_statfs) each(reply_write) each(req_ctx) each(req_interrupted)      \
     each(req_userdata) each(session_exited) each(session_fd) each(session_mount) each(session_process_buf) each(session_receive_buf)     \
-    each(session_unmount) each(set_signal_handlers) each(lowlevel_notify_inval_inode)
+    each(session_unmount) each(set_signal_handlers) each(lowlevel_notify_inval_inode) each(reply_lseek)
 
 /// The function `fuse_NAME` is the field `NAME`.
 struct lockstep_fuse {

@@ -83,6 +83,23 @@ extension Blocks {
         return removedBytes
     }
 
+    /// Returns the first offset from `offset` on that lies in a stored block; nil if there is none.
+    func firstData(of content: UInt64, from offset: Int) -> Int? {
+        summaries[Self.key(content, at: offset).onward].first.map {
+            Swift.max(offset, Int($0.key.second) * Self.blockBytes)
+        }
+    }
+
+    /// Returns the first offset from `offset` on that lies in no stored block, or else the offset after `blocksMax` blocks.
+    func endOfData(of content: UInt64, from offset: Int, blocksMax: Int) -> Int {
+        var end = offset
+        for (key, _) in summaries[Self.key(content, at: offset).onward].prefix(blocksMax) {
+            guard key == Self.key(content, at: end) else { break }
+            end = (Int(key.second) + 1) * Self.blockBytes
+        }
+        return end
+    }
+
     /// Returns true if a content has any block.
     func has(_ content: UInt64) -> Bool { !summaries[NumberPair(content, 0).onward].isEmpty }
 }

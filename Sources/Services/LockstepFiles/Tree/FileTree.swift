@@ -127,6 +127,22 @@ package distributed actor FileTree: ClientAware, GaugeReporting, ChecksBeforeCha
         return blocks.read(offset..<offset + count, of: inode.content)
     }
 
+    /// Returns the first offset from `offset` on at which a file may have other bytes than zeros, as `SEEK_DATA` does; nil if there is none.
+    @Query package distributed func firstData(in location: Location, from offset: Int) throws -> Int? {
+        let inode = try file(at: location, handle: nil)
+        guard (0..<inode.attributes.size).contains(offset) else { return nil }
+        return blocks.firstData(of: inode.content, from: offset)
+    }
+
+    /// Returns an offset up to which a file has no hole, and whether a hole or the file's end is there; nil for an offset outside the file.
+    @Query package distributed func endOfData(in location: Location, from offset: Int) throws -> DataEnd? {
+        let inode = try file(at: location, handle: nil)
+        guard (0..<inode.attributes.size).contains(offset) else { return nil }
+        let end = blocks.endOfData(of: inode.content, from: offset, blocksMax: TreeLimits.searchedBlocksMax)
+        guard end < inode.attributes.size else { return DataEnd(offset: inode.attributes.size, isHole: true) }
+        return DataEnd(offset: end, isHole: blocks.endOfData(of: inode.content, from: end, blocksMax: 1) == end)
+    }
+
     @Query package distributed func target(ofLink location: Location) throws -> [UInt8] {
         let inode = try find(location).existing()
         guard inode.attributes.kind == .symbolicLink else { throw FileError(.invalid, location.path) }

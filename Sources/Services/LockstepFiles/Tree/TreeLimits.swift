@@ -28,6 +28,8 @@ enum TreeLimits {
     static let readBytesMax = 256 << 20
     /// The most entries that one query lists, beside "." and "..".
     static let listedEntriesMax = 4096
+    /// The most blocks that one query passes in its search for a hole.
+    static let searchedBlocksMax = 4096
     /// The most blocks or orphans that the update of a timer removes. A further timer removes the rest.
     static let removalsMax = 128
     /// The most blocks that are removed without a timer. Most files are that small, so most removals need no second update.
