@@ -14,8 +14,6 @@ enum LogLimits {
     static let positionsMax = 1_000_000
     /// The most actors as consumers. Each of them then has at least eight of the ``actorCallsMax`` calls.
     static let actorsMax = 1000
-    /// The most producers of a shard, counted once for each partition. A producer never says that it is gone, so idle producers are forgotten.
-    static let producersMax = 100_000
     /// The most bytes of a transactional ID, and of a consumer group's name, which is part of the key of each position.
     static let groupNameBytesMax = 1000
     /// The most bytes of a position's note, which is the default of Kafka's `offset.metadata.max.bytes`.
@@ -33,8 +31,10 @@ enum LogLimits {
 
     /// The most entries that one update removes. A timer removes the rest.
     static let removalsMax = 2000
-    /// The number of producers among which the most idle is forgotten. A search through all producers would take too long.
-    static let producerSampleSize = 32
+    /// The number of producers whose age is checked for each new producer. It must be above 1, so that the checks overtake the new producers.
+    static let producersPerCheck = 4
+    /// The most producers without an open transaction that a tool gets for one partition.
+    static let describedProducersMax = 100
     /// The most batches that a fetch returns for one partition, because tiny batches take long to reach a limit in bytes.
     static let fetchedBatchesMax = 4096
     /// The bytes of batches that one update takes from a move or from the compaction.
@@ -59,7 +59,7 @@ enum LogLimits {
 
     /// The least time between two removals by age, so that batches expire together and not with one update each.
     static let expiryInterval = 1000
-    /// The time after which an unused consumer group or transactional ID is removed: seven days, as in Kafka.
+    /// The time after which an unused consumer group, transactional ID or producer is removed: seven days, as for the first two in Kafka.
     static let idleTimeMax = 7 * 86_400_000
     /// The precision of the time at which a group was last used. A commit that changes nothing is written only that often.
     static let usePrecision = 3_600_000

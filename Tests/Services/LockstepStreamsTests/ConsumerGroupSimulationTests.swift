@@ -100,7 +100,7 @@ struct ConsumerGroupSimulationTests {
                 var copy = group
                 guard case .consuming(let generation, let own) = client.state else { return [] }
                 // An error means that the client may not commit.
-                return (try? copy.allowCommit(by: client.membership(generation), at: now)) == nil ? [] : own
+                return (try? copy.allowCommit(by: client.membership(generation), in: [], at: now)) == nil ? [] : own
             }
             if Set(owned).count < owned.count {
                 Issue.record("Two members may commit one of \(owned) at step \(step).")

@@ -82,11 +82,11 @@ struct InvariantTests {
             try await streams.commit([(deleted, 0, "")], as: .outsider)
             // In one batch, so that the timer of the deleted stream fires afterwards.
             try await streams.coordinator.batch { batch in
-                _ = try batch.delete("a")
+                _ = try batch.delete(deleted)
                 _ = try batch.deleteGroup("g")
                 _ = try batch.commit(
                     [GroupPosition(key: PositionKey(kept.id, "g"), position: Position(kept.name, offset: 0))],
-                    as: .outsider)
+                    as: .outsider, interrupted: [])
             }
             try await streams.coordinator.discard(deleted)
             #expect(try await streams.group("g") != nil)

@@ -185,7 +185,7 @@ struct KafkaTests {
 
     @Test(
         "An unknown request or version gets Kafka's error, and only ApiVersions may be repeated",
-        arguments: [(18, 4), (999, 0), (0, 2), (1, 12)])
+        arguments: [(18, 5), (999, 0), (0, 2), (1, 19)])
     func versions(key: Int, version: Int) async throws {
         try await withServers { servers, _ in
             let client = KafkaClient(servers[0])
@@ -401,6 +401,12 @@ struct KafkaTests {
             ),
             (.describeTransactions, 0, [0, 2, 2, 116, 0].map(Field.int8)),
             (.listTransactions, 0, [0, 1, 1, 0].map(Field.int8)),
+            (
+                .consumerGroupHeartbeat, 1,
+                [0, 2, 104, 2, 109].map(Field.int8) + [.int32(0), .int16(0), .int32(1000)]
+                    + [2, 2, 97, 0, 0, 1, 0].map(Field.int8)
+            ),
+            (.describeProducers, 0, [0, 2, 2, 97, 2].map(Field.int8) + [.int32(0), .int16(0)]),
             (
                 .incrementalAlterConfigs, 0,
                 [

@@ -318,6 +318,58 @@ struct StreamTests {
         }
     }
 
+    @Test("A partition that moves takes more producers along than one part has")
+    func moveOfManyProducers() async throws {
+        try await withCluster(of: 1) { nodes in
+            let streams = try await nodes[0].streams(options: GroupOptions())
+            let stream = try await streams.stream("a", of: Int.self, partitions: 2)
+            let appends = (0...LogLimits.removalsMax + 1).map {
+                Append(batch: RecordBatch.bytes(ofValue: [49]), id: WriteID(producer: "p\($0)", sequence: 1))
+            }
+            func offsets() async throws -> [Int] {
+                try await streams.append(appends, to: appends.map { _ in stream.topic[1] }).map { try $0.get().offset }
+            }
+            #expect(try await offsets() == Array(appends.indices))
+            try await streams.resize(toShards: 2)
+            try await eventually { try await streams.topic("a").homes == [0, 1] }
+            #expect(try await offsets() == Array(appends.indices))
+        }
+    }
+
+    @Test("A heartbeat of the `consumer` protocol is an update only if it changes its group, which follows its topics")
+    func incrementalGroup() async throws {
+        try await withCluster(of: 1) { nodes in
+            let streams = try await hostStreams(on: nodes)[0]
+            var epoch = IncrementalGroup.Heartbeat.joining
+            func assignment() async throws -> [Int]? {
+                var heartbeat = IncrementalGroup.Heartbeat(member: "m", epoch: epoch, client: "", host: "")
+                if epoch == IncrementalGroup.Heartbeat.joining { heartbeat.topics = ["a"] }
+                let answer = try await streams.heartbeat(heartbeat, in: "g")
+                epoch = answer.epoch
+                return answer.assignment?.map(\.index)
+            }
+            #expect(try await assignment() == [])
+            let stream = try await streams.stream("a", of: Int.self)
+            #expect(try await assignment() == [0])
+            try await streams.grow(stream.topic, to: 2, isTrial: false)
+            #expect(try await assignment() == [0, 1])
+
+            let updates = try await streams.coordinator.group.status().updates
+            for _ in 0..<10 { #expect(try await assignment() == nil) }
+            #expect(try await streams.coordinator.group.status().updates == updates)
+            await #expect(throws: StreamError.groupInUse("g")) { try await streams.deleteGroup("g") }
+            await #expect(throws: StreamError.unknownMember) {
+                try await streams.commit([(stream.topic[0], 1, "")], as: .init(group: "g", member: "", generation: -1))
+            }
+
+            try await streams.delete("a")
+            #expect(try await assignment() == [])
+            try await streams.coordinator.expire(["m"], in: "g")
+            await #expect(throws: StreamError.unknownMember) { try await assignment() }
+            try await streams.expectInvariants()
+        }
+    }
+
     @Test(
         "After backups of different moments, a shard that is ahead serves, and a shard that lacks a partition says so")
     func backupsOfDifferentMoments() async throws {

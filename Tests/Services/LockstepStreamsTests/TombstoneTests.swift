@@ -26,6 +26,49 @@ struct TombstoneTests {
         }
     }
 
+    @Test("The last batch stays whole, and is compacted when another batch follows")
+    func lastBatch() async throws {
+        try await withCluster(of: 1) { nodes in
+            let stream = try await hostStreams(on: nodes)[0].stream("a", of: Int?.self, retention: .compacted)
+            try await stream.append(0, key: "gone")
+            let records = [RawRecord(key: "gone", value: Array("1".utf8)), RawRecord(key: "gone", value: nil)]
+            _ = try await stream.streams.append(
+                [Append(batch: stream.topic.batch(of: records))], to: [stream.topic[0]])[0].get()
+            try await stream.configure(["max.compaction.lag.ms": "1", "delete.retention.ms": "1"])
+            try await eventually { try await stream.all() == ["1 Optional(1)", "2 nil"] }
+            let cleaning = try await stream.streams.offsets(of: [stream.topic[0]])[0].get().cleaning
+            #expect(cleaning?.end == 1 && cleaning?.tombstones == nil, "no later pass is due")
+            try await stream.append(3, key: "other")
+            try await eventually { try await stream.all() == ["3 Optional(3)"] }
+        }
+    }
+
+    @Test("A group that commits its first position after a pass has begun still gets the tombstone")
+    func firstPositionDuringPass() async throws {
+        try await withCluster(of: 1) { nodes in
+            let streams = try await hostStreams(on: nodes)[0]
+            let stream = try await streams.stream("a", of: Int?.self, retention: .compacted)
+            try await stream.append(0, key: "gone")
+            try await stream.delete(key: "gone")
+            try await stream.append(2, key: "other")
+            try await stream.configure(["max.compaction.lag.ms": "1"])
+            try await eventually {
+                try await streams.offsets(of: [stream.topic[0]])[0].get().cleaning?.tombstones != nil
+            }
+
+            let topic = try await streams.topic("a")
+            let shard = try await streams.router.shard(0)
+            let partition = try await shard.survey(from: 0).partitions[0]
+            var expiry = TombstoneExpiry(asking: streams.coordinator)
+            let end = try #require(
+                try await expiry.endOfExpiredTombstones(in: topic[0], partition, lifetime: 0, at: .max))
+            var cleaner = Cleaner(of: topic, 0, partition, in: shard, removingTombstonesBefore: end)
+            try await streams.commit([(topic[0], 1, "")], as: .init(group: "g", member: "", generation: -1))
+            await #expect(throws: Retry.self) { try await cleaner.run() }
+            #expect(try await stream.all() == ["1 nil", "2 Optional(2)"])
+        }
+    }
+
     @Test("A tombstone outlasts its time while an actor has yet to get it")
     func tombstoneWaitsForActors() async throws {
         try await withCluster(of: 1) { nodes in
@@ -78,7 +121,7 @@ struct TombstoneTests {
                 let options = Fetch.Options(bytesMax: 1, isCommitted: true)
                 let fetched = try await stream.streams.fetch(
                     [Fetch(from: 6, bytesMax: 1)], options, from: [stream.topic[0]])
-                return try fetched[0].get().cleaning?.end == 6
+                return try fetched[0].get().cleaning?.end == 5
             }
             _ = try await read(&reader, upTo: 1)
             try await stream.configure(["delete.retention.ms": "1"])

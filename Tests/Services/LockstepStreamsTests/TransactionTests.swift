@@ -162,7 +162,8 @@ struct TransactionTests {
                 try await streams.stream("a", of: Int?.self).all() == ["1 Optional(1)", "3 Optional(3)", "6 nil"]
             }
             try await stream.configure(["delete.retention.ms": "1"])
-            try await eventually { try await stream.all() == ["1 1", "3 3"] }
+            try await stream.append(7, key: "last")
+            try await eventually { try await stream.all() == ["1 1", "3 3", "7 7"] }
             try await streams.expectInvariants()
         }
     }

@@ -5,6 +5,7 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import confluent_kafka as confluent
@@ -18,7 +19,14 @@ from streams.topics import create, read, settings
 PEERS = Path(__file__).parent / "peers"
 TOOLS = Path(__file__).parents[3] / ".build-tools/stream-peers"
 PYTHON = TOOLS / "python/bin/python"
-JOBS = {"quix": [PYTHON, PEERS / "count.py"], "java": ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{TOOLS}/jars/*", PEERS / "Copy.java"]}
+JAVA = ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{TOOLS}/jars/*"]
+# The command of each job, and the arguments that follow the brokers and a folder.
+JOBS = {
+    "quix": ([PYTHON, PEERS / "count.py"], []),
+    "java": ([*JAVA, PEERS / "Copy.java"], ["classic"]),
+    "java_with_the_consumer_protocol": ([*JAVA, PEERS / "Copy.java"], ["consumer"]),
+    "librdkafka_with_the_consumer_protocol": ([sys.executable, PEERS / "copy_words.py"], []),
+}
 KEYS = "abcde"
 AIOKAFKA_UNITS = ["admin", "consumer", "coordinator", "producer", "transactional_consumer", "transactional_producer"]
 AIOKAFKA_FAILURES = {
@@ -40,7 +48,8 @@ def test_a_job_counts_exactly_once_across_kills_of_itself_of_a_node_and_of_all_n
 
     def count_results():
         if "job" not in store.processes or store.processes["job"].poll() is not None:
-            command = [*JOBS[job], ",".join(store.brokers), store.path(f"state-{next(starts)}")]
+            program, further = JOBS[job]
+            command = [*program, ",".join(store.brokers), store.path(f"state-{next(starts)}"), *further]
             store.processes["job"] = processes.start(command, log=store.path("job.log"))
         return len(read(store, "counts", 2))
 
@@ -60,6 +69,17 @@ def test_a_job_counts_exactly_once_across_kills_of_itself_of_a_node_and_of_all_n
         results = read(store, "counts", 2)
         for key in KEYS:
             assert [int(each.value()) for each in results if each.key() == key.encode()] == expected
+
+
+def test_java_reads_the_response_to_each_offered_version_of_each_request():
+    with KafkaStore(nodes=[0]) as store:
+        create(store, "a")
+        assert int(run(*JAVA, PEERS / "Versions.java", store.brokers[0], timeout=120).split()[-1]) > 170
+
+
+def test_javas_tools_abort_a_transaction_in_all_its_partitions_and_name_a_topic_by_its_id():
+    with KafkaStore() as store:
+        run(*JAVA, PEERS / "Tools.java", ",".join(store.brokers), timeout=120)
 
 
 def test_sarama_writes_with_each_codec_and_reads_in_a_group():

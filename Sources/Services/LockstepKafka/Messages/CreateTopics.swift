@@ -49,13 +49,37 @@ struct CreateTopicsRequest: Message {
 struct CreateTopicsResponse: Message {
     struct Topic: Message {
         var name = ""
+        var topicID = TopicID.zero
         var errorCode = ErrorCode.none
         var errorMessage: String?
+        var numPartitions = -1
+        var replicationFactor = -1
+        var configs: [Config]?
 
         mutating func code(_ fields: inout Fields) throws {
             try fields.string(&name)
+            if fields.version >= 7 { try fields.uuid(&topicID) }
             try fields.errorCode(&errorCode)
             if fields.version >= 1 { try fields.string(&errorMessage) }
+            if fields.version >= 5 { try fields.int32(&numPartitions) }
+            if fields.version >= 5 { try fields.int16(&replicationFactor) }
+            if fields.version >= 5 { try fields.array(&configs) }
+        }
+    }
+
+    struct Config: Message {
+        var name = ""
+        var value: String?
+        var readOnly = false
+        var configSource = -1
+        var isSensitive = false
+
+        mutating func code(_ fields: inout Fields) throws {
+            try fields.string(&name)
+            try fields.string(&value)
+            try fields.bool(&readOnly)
+            try fields.int8(&configSource)
+            try fields.bool(&isSensitive)
         }
     }
 

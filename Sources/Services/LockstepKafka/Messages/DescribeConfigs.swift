@@ -45,6 +45,8 @@ struct DescribeConfigsResponse: Message {
         var configSource = 0
         var isSensitive = false
         var synonyms: [Synonym] = []
+        var configType = 0
+        var documentation: String?
 
         mutating func code(_ fields: inout Fields) throws {
             try fields.string(&name)
@@ -54,6 +56,8 @@ struct DescribeConfigsResponse: Message {
             if fields.version >= 1 { try fields.int8(&configSource) }
             try fields.bool(&isSensitive)
             if fields.version >= 1 { try fields.array(&synonyms) }
+            if fields.version >= 3 { try fields.int8(&configType) }
+            if fields.version >= 3 { try fields.string(&documentation) }
         }
     }
 

@@ -9,6 +9,7 @@ struct DescribeGroupsRequest: Message {
 struct DescribeGroupsResponse: Message {
     struct Group: Message {
         var errorCode = ErrorCode.none
+        var errorMessage: String?
         var groupID = ""
         var groupState = ""
         var protocolType = ""
@@ -18,6 +19,7 @@ struct DescribeGroupsResponse: Message {
 
         mutating func code(_ fields: inout Fields) throws {
             try fields.errorCode(&errorCode)
+            if fields.version >= 6 { try fields.string(&errorMessage) }
             try fields.string(&groupID)
             try fields.string(&groupState)
             try fields.string(&protocolType)

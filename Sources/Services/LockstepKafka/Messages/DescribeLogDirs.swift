@@ -21,11 +21,15 @@ struct DescribeLogDirsResponse: Message {
         var errorCode = ErrorCode.none
         var logDir = ""
         var topics: [Topic] = []
+        var totalBytes = -1
+        var usableBytes = -1
 
         mutating func code(_ fields: inout Fields) throws {
             try fields.errorCode(&errorCode)
             try fields.string(&logDir)
             try fields.array(&topics)
+            if fields.version >= 4 { try fields.int64(&totalBytes) }
+            if fields.version >= 4 { try fields.int64(&usableBytes) }
         }
     }
 
@@ -54,10 +58,12 @@ struct DescribeLogDirsResponse: Message {
     }
 
     var throttleTimeMs = 0
+    var errorCode = ErrorCode.none
     var results: [Directory] = []
 
     mutating func code(_ fields: inout Fields) throws {
         try fields.int32(&throttleTimeMs)
+        if fields.version >= 3 { try fields.errorCode(&errorCode) }
         try fields.array(&results)
     }
 }

@@ -47,12 +47,18 @@ enum ErrorCode: Int {
     case nonEmptyGroup = 68
     case groupIDNotFound = 69
     case memberIDRequired = 79
+    case groupMaxSizeReached = 81
     case fencedInstanceID = 82
     case groupSubscribedToTopic = 86
     case invalidRecord = 87
     case unstableOffsetCommit = 88
     case producerFenced = 90
+    case unknownTopicID = 100
     case transactionalIDNotFound = 105
+    case fencedMemberEpoch = 110
+    case unsupportedAssignor = 112
+    case staleMemberEpoch = 113
+    case mismatchedEndpointType = 114
 
     init(_ error: StreamError) {
         self =
@@ -74,7 +80,8 @@ enum ErrorCode: Int {
             case .unknownMember: .unknownMemberID
             case .staleGeneration: .illegalGeneration
             case .rebalancing: .rebalanceInProgress
-            case .incompatibleMember: .inconsistentGroupProtocol
+            case .staleMemberEpoch: .staleMemberEpoch
+            case .incompatibleMember, .otherGroupProtocol: .inconsistentGroupProtocol
             case .invalidSessionTimeout: .invalidSessionTimeout
             case .noteTooLong: .offsetMetadataTooLarge
             case .limitReached, .ambiguousName: .policyViolation

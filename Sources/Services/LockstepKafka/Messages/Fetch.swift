@@ -1,10 +1,10 @@
 struct FetchRequest: Message {
     struct Topic: Message {
-        var topic = ""
+        var topic = TopicReference()
         var partitions: [Partition] = []
 
         mutating func code(_ fields: inout Fields) throws {
-            try fields.string(&topic)
+            try fields.topic(&topic, byIDSince: 13)
             try fields.array(&partitions)
         }
     }
@@ -13,6 +13,7 @@ struct FetchRequest: Message {
         var partition = 0
         var currentLeaderEpoch = 0
         var fetchOffset = 0
+        var lastFetchedEpoch = -1
         var logStartOffset = 0
         var partitionMaxBytes = 0
 
@@ -20,6 +21,7 @@ struct FetchRequest: Message {
             try fields.int32(&partition)
             if fields.version >= 9 { try fields.int32(&currentLeaderEpoch) }
             try fields.int64(&fetchOffset)
+            if fields.version >= 12 { try fields.int32(&lastFetchedEpoch) }
             if fields.version >= 5 { try fields.int64(&logStartOffset) }
             try fields.int32(&partitionMaxBytes)
         }
@@ -35,7 +37,7 @@ struct FetchRequest: Message {
     var topics: [Topic] = []
 
     mutating func code(_ fields: inout Fields) throws {
-        try fields.int32(&replicaID)
+        if fields.version <= 14 { try fields.int32(&replicaID) }
         try fields.int32(&maxWaitMs)
         try fields.int32(&minBytes)
         try fields.int32(&maxBytes)
@@ -48,11 +50,11 @@ struct FetchRequest: Message {
 
 struct FetchResponse: Message {
     struct Topic: Message {
-        var topic = ""
+        var topic = TopicReference()
         var partitions: [Partition] = []
 
         mutating func code(_ fields: inout Fields) throws {
-            try fields.string(&topic)
+            try fields.topic(&topic, byIDSince: 13)
             try fields.array(&partitions)
         }
     }

@@ -44,8 +44,10 @@ struct JoinGroupResponse: Message {
     var throttleTimeMs = 0
     var errorCode = ErrorCode.none
     var generationID = -1
+    var protocolType: String?
     var protocolName = ""
     var leader = ""
+    var skipAssignment = false
     var memberID = ""
     var members: [Member] = []
 
@@ -53,8 +55,10 @@ struct JoinGroupResponse: Message {
         if fields.version >= 2 { try fields.int32(&throttleTimeMs) }
         try fields.errorCode(&errorCode)
         try fields.int32(&generationID)
+        if fields.version >= 7 { try fields.string(&protocolType) }
         try fields.string(&protocolName)
         try fields.string(&leader)
+        if fields.version >= 9 { try fields.bool(&skipAssignment) }
         try fields.string(&memberID)
         try fields.array(&members)
     }

@@ -2,10 +2,12 @@ struct LeaveGroupRequest: Message {
     struct Member: Message {
         var memberID = ""
         var groupInstanceID: String?
+        var reason: String?
 
         mutating func code(_ fields: inout Fields) throws {
             try fields.string(&memberID)
             try fields.string(&groupInstanceID)
+            if fields.version >= 5 { try fields.string(&reason) }
         }
     }
 

@@ -1,8 +1,10 @@
 struct ListGroupsRequest: Message {
     var statesFilter: [String] = []
+    var typesFilter: [String] = []
 
     mutating func code(_ fields: inout Fields) throws {
         if fields.version >= 4 { try fields.strings(&statesFilter) }
+        if fields.version >= 5 { try fields.strings(&typesFilter) }
     }
 }
 
@@ -11,11 +13,13 @@ struct ListGroupsResponse: Message {
         var groupID = ""
         var protocolType = ""
         var groupState = ""
+        var groupType = ""
 
         mutating func code(_ fields: inout Fields) throws {
             try fields.string(&groupID)
             try fields.string(&protocolType)
             if fields.version >= 4 { try fields.string(&groupState) }
+            if fields.version >= 5 { try fields.string(&groupType) }
         }
     }
 

@@ -1,10 +1,12 @@
 struct ListTransactionsRequest: Message {
     var stateFilters: [String] = []
     var producerIDFilters: [Int] = []
+    var durationFilter = -1
 
     mutating func code(_ fields: inout Fields) throws {
         try fields.strings(&stateFilters)
         try fields.int64s(&producerIDFilters)
+        if fields.version >= 1 { try fields.int64(&durationFilter) }
     }
 }
 

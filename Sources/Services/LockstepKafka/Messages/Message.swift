@@ -2,7 +2,7 @@ import LockstepStreams
 
 /// A request, a response or a part of them, with the field names of [Kafka's protocol](https://kafka.apache.org/protocol).
 ///
-/// A request that is not flexible may leave out its last fields if the server does not need them.
+/// A request, but not a part of it, may leave out its last fields if the server does not need them.
 protocol Message: Sendable {
     /// Creates a message with the values that a version has for the fields that it lacks.
     init()
@@ -48,6 +48,19 @@ struct Fields {
     }
     mutating func bool(_ value: inout Bool) throws {
         if isReading { value = try input.int8() != 0 } else { output.int8(value ? 1 : 0) }
+    }
+
+    mutating func uuid(_ id: inout TopicID) throws {
+        try int64(&id.high)
+        try int64(&id.low)
+    }
+
+    /// Codes a topic's name, or from a version on its ID.
+    mutating func topic(_ topic: inout TopicReference, byIDSince first: Int) throws {
+        guard version >= first else { return try string(&topic.name) }
+        var id = topic.id ?? .zero
+        try uuid(&id)
+        topic.id = id
     }
 
     mutating func errorCode(_ value: inout ErrorCode) throws {
@@ -115,6 +128,7 @@ struct Fields {
     mutating func strings(_ values: inout [String]) throws {
         values = try elements(values, "") { try $0.string(&$1) } ?? []
     }
+    mutating func strings(_ values: inout [String]?) throws { values = try elements(values, "") { try $0.string(&$1) } }
     mutating func array<Part: Message>(_ parts: inout [Part]) throws {
         parts = try elements(parts, Part()) { try $0.message(&$1) } ?? []
     }
@@ -142,6 +156,16 @@ struct Fields {
     mutating func message(_ message: inout some Message) throws {
         try message.code(&self)
         try taggedFields()
+    }
+
+    /// Codes a part that may be null (KIP-893).
+    mutating func message<Part: Message>(_ optional: inout Part?) throws {
+        var presence = optional == nil ? -1 : 1
+        try int8(&presence)
+        guard presence >= 0 else { return optional = nil }
+        var part = optional ?? Part()
+        try message(&part)
+        optional = part
     }
 
     /// Passes over the tagged fields of a flexible version, which are all optional.

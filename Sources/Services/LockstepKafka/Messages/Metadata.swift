@@ -1,8 +1,10 @@
 struct MetadataRequest: Message {
     struct Topic: Message {
         var name = ""
+        var topicID = TopicID.zero
 
         mutating func code(_ fields: inout Fields) throws {
+            if fields.version >= 10 { try fields.uuid(&topicID) }
             try fields.string(&name)
         }
     }
@@ -33,7 +35,8 @@ struct MetadataResponse: Message {
 
     struct Topic: Message {
         var errorCode = ErrorCode.none
-        var name = ""
+        var name: String?
+        var topicID = TopicID.zero
         var isInternal = false
         var partitions: [Partition] = []
         var topicAuthorizedOperations = Fields.omitted
@@ -41,6 +44,7 @@ struct MetadataResponse: Message {
         mutating func code(_ fields: inout Fields) throws {
             try fields.errorCode(&errorCode)
             try fields.string(&name)
+            if fields.version >= 10 { try fields.uuid(&topicID) }
             if fields.version >= 1 { try fields.bool(&isInternal) }
             try fields.array(&partitions)
             if fields.version >= 8 { try fields.int32(&topicAuthorizedOperations) }
@@ -73,6 +77,7 @@ struct MetadataResponse: Message {
     var controllerID = 0
     var topics: [Topic] = []
     var clusterAuthorizedOperations = Fields.omitted
+    var errorCode = ErrorCode.none
 
     mutating func code(_ fields: inout Fields) throws {
         if fields.version >= 3 { try fields.int32(&throttleTimeMs) }
@@ -80,6 +85,7 @@ struct MetadataResponse: Message {
         if fields.version >= 2 { try fields.string(&clusterID) }
         if fields.version >= 1 { try fields.int32(&controllerID) }
         try fields.array(&topics)
-        if fields.version >= 8 { try fields.int32(&clusterAuthorizedOperations) }
+        if (8...10).contains(fields.version) { try fields.int32(&clusterAuthorizedOperations) }
+        if fields.version >= 13 { try fields.errorCode(&errorCode) }
     }
 }

@@ -9,13 +9,26 @@ struct OffsetFetchRequest: Message {
         }
     }
 
-    var groupID = ""
-    var topics: [Topic]?
+    struct Group: Message {
+        var groupID = ""
+        var memberID: String?
+        var memberEpoch = -1
+        var topics: [Topic]?
+
+        mutating func code(_ fields: inout Fields) throws {
+            try fields.string(&groupID)
+            if fields.version >= 9 { try fields.string(&memberID) }
+            if fields.version >= 9 { try fields.int32(&memberEpoch) }
+            try fields.array(&topics)
+        }
+    }
+
+    /// Before version 8 there is one group, whose fields are those of the request.
+    var groups = [Group()]
     var requireStable = false
 
     mutating func code(_ fields: inout Fields) throws {
-        try fields.string(&groupID)
-        try fields.array(&topics)
+        if fields.version >= 8 { try fields.array(&groups) } else { try groups[0].code(&fields) }
         if fields.version >= 7 { try fields.bool(&requireStable) }
     }
 }
@@ -47,13 +60,24 @@ struct OffsetFetchResponse: Message {
         }
     }
 
+    struct Group: Message {
+        var groupID = ""
+        var topics: [Topic] = []
+        var errorCode = ErrorCode.none
+
+        mutating func code(_ fields: inout Fields) throws {
+            if fields.version >= 8 { try fields.string(&groupID) }
+            try fields.array(&topics)
+            if fields.version >= 2 { try fields.errorCode(&errorCode) }
+        }
+    }
+
     var throttleTimeMs = 0
-    var topics: [Topic] = []
-    var errorCode = ErrorCode.none
+    /// Before version 8 there is one group, whose fields are those of the response.
+    var groups = [Group()]
 
     mutating func code(_ fields: inout Fields) throws {
         if fields.version >= 3 { try fields.int32(&throttleTimeMs) }
-        try fields.array(&topics)
-        if fields.version >= 2 { try fields.errorCode(&errorCode) }
+        if fields.version >= 8 { try fields.array(&groups) } else { try groups[0].code(&fields) }
     }
 }

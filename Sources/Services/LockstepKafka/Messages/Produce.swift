@@ -1,10 +1,10 @@
 struct ProduceRequest: Message {
     struct Topic: Message {
-        var name = ""
+        var topic = TopicReference()
         var partitionData: [Partition] = []
 
         mutating func code(_ fields: inout Fields) throws {
-            try fields.string(&name)
+            try fields.topic(&topic, byIDSince: 13)
             try fields.array(&partitionData)
         }
     }
@@ -34,11 +34,11 @@ struct ProduceRequest: Message {
 
 struct ProduceResponse: Message {
     struct Topic: Message {
-        var name = ""
+        var topic = TopicReference()
         var partitionResponses: [Partition] = []
 
         mutating func code(_ fields: inout Fields) throws {
-            try fields.string(&name)
+            try fields.topic(&topic, byIDSince: 13)
             try fields.array(&partitionResponses)
         }
     }

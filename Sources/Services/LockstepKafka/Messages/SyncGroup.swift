@@ -13,6 +13,8 @@ struct SyncGroupRequest: Message {
     var generationID = 0
     var memberID = ""
     var groupInstanceID: String?
+    var protocolType: String?
+    var protocolName: String?
     var assignments: [Assignment] = []
 
     mutating func code(_ fields: inout Fields) throws {
@@ -20,6 +22,8 @@ struct SyncGroupRequest: Message {
         try fields.int32(&generationID)
         try fields.string(&memberID)
         if fields.version >= 3 { try fields.string(&groupInstanceID) }
+        if fields.version >= 5 { try fields.string(&protocolType) }
+        if fields.version >= 5 { try fields.string(&protocolName) }
         try fields.array(&assignments)
     }
 }
@@ -27,11 +31,15 @@ struct SyncGroupRequest: Message {
 struct SyncGroupResponse: Message {
     var throttleTimeMs = 0
     var errorCode = ErrorCode.none
+    var protocolType: String?
+    var protocolName: String?
     var assignment: [UInt8] = []
 
     mutating func code(_ fields: inout Fields) throws {
         if fields.version >= 1 { try fields.int32(&throttleTimeMs) }
         try fields.errorCode(&errorCode)
+        if fields.version >= 5 { try fields.string(&protocolType) }
+        if fields.version >= 5 { try fields.string(&protocolName) }
         try fields.bytes(&assignment)
     }
 }

@@ -8,21 +8,24 @@ struct AskedPartitions<Item> {
     private(set) var addresses: [PartitionAddress] = []
     /// The fields for each of ``addresses``.
     private(set) var items: [Item] = []
-    private var layout: [(name: String, partitions: [(index: Int, refusal: Refusal?)])] = []
+    private var layout: [(topic: TopicReference, partitions: [(index: Int, refusal: Refusal?)])] = []
 
     /// Throws if a partition occurs twice, which would let a small request cause much work.
     ///
     /// - Parameter access: The right that the user needs for a topic; nil for any right.
     init(
-        _ asked: [(name: String, items: [Item])], index: (Item) -> Int, needing access: ((String) -> KafkaAccess)?,
-        in session: Session
+        _ asked: [(topic: TopicReference, items: [Item])], index: (Item) -> Int,
+        needing access: ((String) -> KafkaAccess)?, in session: Session
     ) async throws {
-        topics = try await session.streams.topics(asked.map(\.name))
+        let references = try await session.resolve(asked.map(\.topic))
+        topics = try await session.streams.topics(references.map(\.name))
         var seen = Set<PartitionAddress>()
-        for (name, partitions) in asked {
-            let isAllowed = access.map { session.allows($0(name)) } ?? session.maySee(name)
-            let topic = topics[name]
+        for (reference, partitions) in zip(references, asked.map(\.items)) {
+            let topic = reference.find(in: topics)
+            let isAllowed = access.map { session.allows($0(reference.name)) } ?? session.maySee(reference.name)
             let refusals: [Refusal?] = try partitions.map { item in
+                // An unknown ID has no name to which a user could have a right.
+                if topic == nil, reference.id != nil { return reference.absence }
                 guard isAllowed else { return Refusal(.topicAuthorizationFailed, "") }
                 guard let topic, topic.homes.indices.contains(index(item)) else {
                     return Refusal(.unknownTopicOrPartition, "")
@@ -32,8 +35,17 @@ struct AskedPartitions<Item> {
                 items.append(item)
                 return nil
             }
-            layout.append((name, zip(partitions, refusals).map { (index($0), $1) }))
+            layout.append((reference, zip(partitions, refusals).map { (index($0), $1) }))
         }
+    }
+
+    /// Takes the partitions of a request that has the names of its topics in all versions.
+    init(
+        _ asked: [(name: String, items: [Item])], index: (Item) -> Int, needing access: ((String) -> KafkaAccess)?,
+        in session: Session
+    ) async throws {
+        try await self.init(
+            asked.map { (topic: TopicReference(name: $0), items: $1) }, index: index, needing: access, in: session)
     }
 
     var hasRefusals: Bool { layout.contains { $0.partitions.contains { $0.refusal != nil } } }
@@ -41,9 +53,9 @@ struct AskedPartitions<Item> {
     /// Returns the answers by topic, from an outcome for each of ``addresses``.
     func answers<Value, Answer>(
         _ outcomes: [Result<Value, any Error>], _ answer: (_ index: Int, ErrorCode, Value?) -> Answer
-    ) -> [(name: String, partitions: [Answer])] {
+    ) -> [(topic: TopicReference, partitions: [Answer])] {
         var outcomes = outcomes.makeIterator()
-        return layout.map { name, partitions in
+        return layout.map { topic, partitions in
             let answers = partitions.map { index, refusal in
                 guard refusal == nil, let outcome = outcomes.next() else {
                     return answer(index, refusal?.code ?? .none, nil)
@@ -51,7 +63,7 @@ struct AskedPartitions<Item> {
                 return answer(
                     index, outcome.failure.map { Refusal($0)?.code ?? .notLeaderOrFollower } ?? .none, outcome.value)
             }
-            return (name, answers)
+            return (topic, answers)
         }
     }
 
@@ -61,7 +73,7 @@ struct AskedPartitions<Item> {
             .success(codes.value?[$0] ?? codes.code)
         }
         return answers(outcomes) { TopicErrors.Partition(partitionIndex: $0, errorCode: $2 ?? $1) }.map {
-            TopicErrors(name: $0, partitions: $1)
+            TopicErrors(name: $0.name, partitions: $1)
         }
     }
 }

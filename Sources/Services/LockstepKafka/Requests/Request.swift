@@ -39,7 +39,7 @@ struct Request {
     func body<Body: Message>() throws -> Body {
         var input = input
         var body = Body()
-        try input.message(&body)
+        try body.code(&input)
         return body
     }
 

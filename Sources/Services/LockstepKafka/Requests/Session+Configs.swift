@@ -38,12 +38,23 @@ extension Session {
         return response
     }
 
+    /// Returns all settings of a topic that was created with some settings of its own.
+    func configs(ofNewTopic own: [String: String], _ roster: Roster) -> [CreateTopicsResponse.Config] {
+        defaults(roster).merging(own) { $1 }.sorted { $0.key < $1.key }.map { name, value in
+            let source: ConfigSource = own[name] == nil ? .defaultConfig : .dynamicTopicConfig
+            return .init(name: name, value: value, configSource: source.rawValue)
+        }
+    }
+
+    private func defaults(_ roster: Roster) -> [String: String] {
+        TopicSettings.defaults.merging(["min.insync.replicas": "\(roster.quorum)"]) { $1 }
+    }
+
     /// Returns the settings of a resource by their sources. The first source that has a setting decides.
     private func settings(of resource: DescribeConfigsRequest.Resource, _ topic: Topic?, _ roster: Roster) throws -> [(
         source: ConfigSource, values: [String: String]
     )] {
-        var defaults = TopicSettings.defaults
-        defaults["min.insync.replicas"] = "\(roster.quorum)"
+        let defaults = defaults(roster)
         switch ResourceType(rawValue: resource.resourceType) {
         case .topic:
             if !maySee(resource.resourceName) { try check(.read(topic: resource.resourceName)) }

@@ -9,23 +9,33 @@ extension Session {
     func checkMaySee(group: String) throws { if !allows(.join(group: group)) { try check(.describe(group: group)) } }
 
     func findCoordinator(_ request: FindCoordinatorRequest) async throws -> FindCoordinatorResponse {
-        let found = try await attempt {
-            switch KeyType(rawValue: request.keyType) {
-            case .group: try checkMaySee(group: request.key)
-            case .transaction: try check(.transact(id: request.key))
-            case nil: throw Refusal(.invalidRequest, "Only consumer groups and transactions have coordinators.")
+        let roster = try await broker.roster()
+        var response = FindCoordinatorResponse(coordinators: [])
+        for key in request.coordinatorKeys {
+            let found = try await attempt {
+                switch KeyType(rawValue: request.keyType) {
+                case .group: try checkMaySee(group: key)
+                case .transaction: try check(.transact(id: key))
+                case nil: throw Refusal(.invalidRequest, "Only consumer groups and transactions have coordinators.")
+                }
+                let entry = roster.coordinator(of: key)
+                return FindCoordinatorResponse.Coordinator(
+                    key: key, nodeID: entry.id, host: entry.address.host, port: entry.address.port)
             }
-            return try await broker.roster().coordinator(of: request.key)
+            response.coordinators.append(
+                found.value ?? .init(key: key, errorCode: found.code, errorMessage: found.failure?.message))
         }
-        guard let entry = found.value else { return .init(errorCode: found.code, errorMessage: found.failure?.message) }
-        return .init(nodeID: entry.id, host: entry.address.host, port: entry.address.port)
+        return response
     }
+
+    /// The client's address, as Kafka's tools show it.
+    var clientHost: String { "/\(connection.channel.remoteAddress?.ipAddress ?? "")" }
 
     func joinGroup(_ request: JoinGroupRequest) async throws -> JoinGroupResponse {
         lostGroup = nil
         var member = ConsumerGroup.Member(
             id: request.memberID, client: header.clientID,
-            host: "/\(connection.channel.remoteAddress?.ipAddress ?? "")", kind: request.protocolType,
+            host: clientHost, kind: request.protocolType,
             strategies: request.protocols.map { .init($0.name, subscription: $0.metadata) },
             sessionTimeout: request.sessionTimeoutMs, rebalanceTimeout: request.rebalanceTimeoutMs)
         member.instance = request.groupInstanceID
@@ -44,7 +54,8 @@ extension Session {
         }
         let shown = leader == member.id ? group.members : []
         return .init(
-            generationID: group.generation, protocolName: group.strategy, leader: leader, memberID: member.id,
+            generationID: group.generation, protocolType: group.kind, protocolName: group.strategy, leader: leader,
+            memberID: member.id,
             members: shown.map {
                 .init(
                     memberID: $0.id, groupInstanceID: $0.instance, metadata: $0.subscription(for: group.strategy) ?? [])
@@ -71,7 +82,10 @@ extension Session {
     func syncGroup(_ request: SyncGroupRequest) async throws -> SyncGroupResponse {
         let assignments = Dictionary(request.assignments.map { ($0.memberID, $0.assignment) }) { $1 }
         let own = try await attempt(as: request) { try await streams.sync($0, assignments) }
-        return .init(errorCode: own.code, assignment: own.value ?? [])
+        // A member's generation has the protocol that the member was told when it joined.
+        return .init(
+            errorCode: own.code, protocolType: request.protocolType, protocolName: request.protocolName,
+            assignment: own.value ?? [])
     }
 
     func heartbeat(_ request: HeartbeatRequest) async throws -> HeartbeatResponse {
@@ -98,13 +112,17 @@ extension Session {
 
     func listGroups(_ request: ListGroupsRequest) async throws -> ListGroupsResponse {
         let states = Set(request.statesFilter.map { $0.lowercased() })
+        let types = Set(request.typesFilter.map { $0.lowercased() })
         let roster = try await broker.roster()
         // A tool asks every broker and joins the lists, so each broker names only the groups that it coordinates.
         let groups = try await streams.listGroups().filter { roster.coordinator(of: $0.name).id == broker.id }
-            .filter { states.isEmpty || states.contains($0.phase.rawValue.lowercased()) }
+            .filter { states.isEmpty || states.contains($0.stateName.lowercased()) }
+            .filter { types.isEmpty || types.contains($0.typeName) }
             .filter { allows(.describe(group: $0.name)) || allows(.join(group: $0.name)) }
         return .init(
-            groups: groups.map { .init(groupID: $0.name, protocolType: $0.kind, groupState: $0.phase.rawValue) })
+            groups: groups.map {
+                .init(groupID: $0.name, protocolType: $0.kind, groupState: $0.stateName, groupType: $0.typeName)
+            })
     }
 
     func describeGroups(_ request: DescribeGroupsRequest) async throws -> DescribeGroupsResponse {
@@ -116,7 +134,13 @@ extension Session {
                 return try await streams.group(name)
             }
             guard case .success(let group?) = found else {
-                response.groups.append(.init(errorCode: found.code, groupID: name, groupState: "Dead"))
+                // From version 6 on, a missing group is an error (KIP-1043).
+                let absence = header.requestAPIVersion >= 6 ? Refusal(StreamError.noSuchGroup(name)) : nil
+                let refusal = found.failure ?? absence
+                response.groups.append(
+                    .init(
+                        errorCode: refusal?.code ?? .none, errorMessage: refusal?.message, groupID: name,
+                        groupState: "Dead"))
                 continue
             }
             let members = group.members.map {
@@ -126,8 +150,9 @@ extension Session {
             }
             response.groups.append(
                 .init(
-                    groupID: name, groupState: group.phase.rawValue, protocolType: group.kind,
-                    protocolData: group.strategy, members: members))
+                    groupID: name, groupState: group.stateName, protocolType: group.kind,
+                    protocolData: group.isIncremental ? group.incremental.assignor.rawValue : group.strategy,
+                    members: try await members + classicDescriptions(of: group.incremental)))
         }
         return response
     }
@@ -143,6 +168,11 @@ extension Session {
         }
         return response
     }
+}
+
+extension GroupListing {
+    /// Kafka's name for the group's protocol.
+    fileprivate var typeName: String { isIncremental ? "consumer" : "classic" }
 }
 
 /// A request that names a member in one generation of its group.

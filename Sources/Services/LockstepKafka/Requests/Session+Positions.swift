@@ -22,6 +22,17 @@ extension Session {
     }
 
     func offsetFetch(_ request: OffsetFetchRequest) async throws -> OffsetFetchResponse {
+        var response = OffsetFetchResponse(groups: [])
+        var seen = Set<String>()
+        for group in request.groups where seen.insert(group.groupID).inserted {
+            response.groups.append(try await offsets(of: group, requireStable: request.requireStable))
+        }
+        return response
+    }
+
+    private func offsets(of request: OffsetFetchRequest.Group, requireStable: Bool) async throws
+        -> OffsetFetchResponse.Group
+    {
         let refusal = try await attempt { try checkMaySee(group: request.groupID) }.failure
         let (committed, pending) = refusal == nil ? try await positions(for: request) : ([], [])
         let positions = Dictionary(committed.map { ($0.partition, $0) }) { $1 }
@@ -36,7 +47,7 @@ extension Session {
             return OffsetFetchResponse.Topic(
                 name: topic.name,
                 partitions: partitions.map { partition in
-                    if code == .none, request.requireStable, pending.contains(partition) {
+                    if code == .none, requireStable, pending.contains(partition) {
                         return .init(partitionIndex: partition.index, errorCode: .unstableOffsetCommit)
                     }
                     guard code == .none, let position = positions[partition] else {
@@ -46,11 +57,11 @@ extension Session {
                         partitionIndex: partition.index, committedOffset: position.offset, metadata: position.note)
                 })
         }
-        return .init(topics: answers, errorCode: refusal?.code ?? .none)
+        return .init(groupID: request.groupID, topics: answers, errorCode: refusal?.code ?? .none)
     }
 
     /// Reads positions. A consumer of a version without `require_stable` waits a while, or it would read the records of a transaction again.
-    private func positions(for request: OffsetFetchRequest) async throws -> (
+    private func positions(for request: OffsetFetchRequest.Group) async throws -> (
         positions: [Position], pending: Set<PartitionName>
     ) {
         let deadline = ContinuousClock.now + Self.stableWaitMax

@@ -18,20 +18,29 @@ extension Session {
     private static let latestTimestamp = -1
     private static let earliestTimestamp = -2
     private static let maxTimestamp = -3
+    /// The values that ask for the start of the local records, and for the last record in remote storage (KIP-405). All records are local.
+    private static let earliestLocalTimestamp = -4
+    private static let latestTieredTimestamp = -5
 
     // MARK: - Writing
 
     /// Stores the batches of several requests together.
     func produce(_ requests: [ProduceRequest]) async throws -> [ProduceResponse] {
-        let topics = try await streams.topics(requests.flatMap { $0.topicData.map(\.name) })
+        var requests = requests
+        for place in requests.indices {
+            for (index, topic) in try await resolve(requests[place].topicData.map(\.topic)).enumerated() {
+                requests[place].topicData[index].topic = topic
+            }
+        }
+        let topics = try await streams.topics(requests.flatMap { $0.topicData.map(\.topic.name) })
         var batches: [ProducedBatch] = []
         for request in requests {
             if let id = request.transactionalID, allows(.transact(id: id)) { ownTransactionalID = id }
             // A user who never had the right to a transaction must not be able to spoil it.
             let ownID = request.transactionalID == ownTransactionalID ? ownTransactionalID : nil
             for data in request.topicData {
-                guard let topic = topics[data.name] else { continue }
-                let refusal = refusal(of: request, for: data.name)
+                guard let topic = data.topic.find(in: topics) else { continue }
+                let refusal = refusal(of: request, for: topic.name)
                 for partition in data.partitionData {
                     let check = { @Sendable in
                         ProducedBatch(
@@ -48,18 +57,22 @@ extension Session {
         return requests.map { request in
             ProduceResponse(
                 responses: request.topicData.map { data in
-                    .init(
-                        name: data.name,
+                    let exists = data.topic.find(in: topics) != nil
+                    return .init(
+                        topic: data.topic,
                         partitionResponses: data.partitionData.map { partition in
-                            let outcome = topics[data.name] == nil ? nil : outcomes.next()
+                            let outcome = exists ? outcomes.next() : nil
                             return Self.answer(
-                                for: partition.index,
-                                outcome
-                                    ?? .failure(
-                                        refusal(of: request, for: data.name) ?? StreamError.noSuchStream(data.name)))
+                                for: partition.index, outcome ?? .failure(absence(of: data.topic, in: request)))
                         })
                 })
         }
+    }
+
+    /// Returns the error for a topic that does not exist. A user without the right to a name does not learn that.
+    private func absence(of topic: TopicReference, in request: ProduceRequest) -> Refusal {
+        guard topic.id == nil, let refusal = refusal(of: request, for: topic.name) else { return topic.absence }
+        return refusal
     }
 
     private func refusal(of request: ProduceRequest, for topic: String) -> Refusal? {
@@ -91,7 +104,7 @@ extension Session {
         let answers = asked.answers(outcomes) {
             DeleteRecordsResponse.Partition(partitionIndex: $0, lowWatermark: $2?.start ?? -1, errorCode: $1)
         }
-        return .init(topics: answers.map { .init(name: $0, partitions: $1) })
+        return .init(topics: answers.map { .init(name: $0.name, partitions: $1) })
     }
 
     // MARK: - Reading
@@ -158,7 +171,8 @@ extension Session {
         for (place, bounds) in try await streams.offsets(of: asked.addresses, within: Self.readTimeout).enumerated() {
             switch asked.items[place].timestamp {
             case Self.latestTimestamp: found.append(bounds.map { (isCommitted ? $0.stableEnd : $0.end, -1) })
-            case Self.earliestTimestamp: found.append(bounds.map { ($0.start, -1) })
+            case Self.earliestTimestamp, Self.earliestLocalTimestamp: found.append(bounds.map { ($0.start, -1) })
+            case Self.latestTieredTimestamp: found.append(bounds.map { _ in (-1, -1) })
             case let time:
                 // A search decodes batches, which would hold up the other connections.
                 let search = Task.detached { [streams, partition = asked.addresses[place]] in
@@ -175,6 +189,6 @@ extension Session {
             ListOffsetsResponse.Partition(
                 partitionIndex: $0, errorCode: $1, timestamp: $2?.time ?? -1, offset: $2?.offset ?? -1)
         }
-        return .init(topics: answers.map { .init(name: $0, partitions: $1) })
+        return .init(topics: answers.map { .init(name: $0.name, partitions: $1) })
     }
 }

@@ -3,25 +3,77 @@ import LockstepStreams
 
 // The requests about the cluster and its topics.
 extension Session {
+    /// Returns the names of streams by their numbers, without the streams that were deleted before this client first used them.
+    func names(ofStreams numbers: [Int]) async throws -> [Int: String] {
+        if numbers.contains(where: { topicNames[$0] == nil }) {
+            let wanted = Set(numbers)
+            let present = try await streams.allTopics().filter {
+                wanted.contains($0.number) || topicNames[$0.number] != nil
+            }
+            topicNames = Dictionary(uniqueKeysWithValues: present.map { ($0.number, $0.name) })
+        }
+        return topicNames
+    }
+
+    /// Gives the topics that a request names by their IDs their names. The name of an unknown ID stays empty.
+    func resolve(_ topics: [TopicReference]) async throws -> [TopicReference] {
+        let names = try await names(ofStreams: topics.compactMap { $0.id?.stream })
+        return topics.map { topic in
+            guard let number = topic.id?.stream, let name = names[number] else { return topic }
+            return TopicReference(name: name, id: topic.id)
+        }
+    }
+
+    /// Returns the present topic for each of some IDs; nil for an ID that no topic has.
+    private func topics(withIDs ids: [TopicID]) async throws -> [Topic?] {
+        guard !ids.isEmpty else { return [] }
+        let references = try await resolve(ids.map { TopicReference(id: $0) })
+        let present = try await streams.topics(references.map(\.name))
+        return references.map { $0.find(in: present) }
+    }
+
     func metadata(_ request: MetadataRequest) async throws -> MetadataResponse {
-        var names = request.topics?.map(\.name)
         // Null asks for all topics. Version 0 has no null, and asks for all topics with an empty array.
-        if header.requestAPIVersion == 0, names == [] { names = nil }
-        let topics = try await find(names, createsMissing: request.allowAutoTopicCreation && broker.createsTopics)
+        let asked = header.requestAPIVersion == 0 && request.topics?.isEmpty == true ? nil : request.topics
+        let ids = Array(Set(asked?.map(\.topicID) ?? []).subtracting([.zero]))
+        let identified = zip(ids, try await topics(withIDs: ids)).map { (id: $0, topic: $1) }
+        let visibleNames = identified.compactMap(\.topic?.name).filter(maySee)
+        let named = try await find(
+            asked?.filter { $0.topicID == .zero }.map(\.name),
+            createsMissing: request.allowAutoTopicCreation && broker.createsTopics)
+        let topics = try await named + (visibleNames.isEmpty ? [] : find(visibleNames, createsMissing: false))
         let placements = try await placements(of: topics.compactMap(\.topic.value))
         let roster = try await broker.roster()
+        let described = topics.map { name, topic in
+            MetadataResponse.Topic(
+                errorCode: topic.code, name: name, topicID: .of(topic.value),
+                partitions: (topic.value?.homes ?? []).enumerated().map {
+                    roster.describe($0, of: name, on: placements[$1])
+                })
+        }
+        let refused = identified.filter { $0.topic.map { maySee($0.name) } != true }.map { id, topic in
+            MetadataResponse.Topic(
+                errorCode: topic == nil ? .unknownTopicID : .topicAuthorizationFailed,
+                name: header.requestAPIVersion >= 12 ? nil : "", topicID: id)
+        }
         return MetadataResponse(
             brokers: (roster.running + roster.departed).map {
                 .init(nodeID: $0.id, host: $0.address.host, port: $0.address.port)
             },
             clusterID: broker.node.configuration.cluster, controllerID: roster.running[0].id,
-            topics: topics.map { name, topic in
-                .init(
-                    errorCode: topic.code, name: name,
-                    partitions: (topic.value?.homes ?? []).enumerated().map {
-                        roster.describe($0, of: name, on: placements[$1])
-                    })
-            })
+            topics: described + refused)
+    }
+
+    func describeCluster(_ request: DescribeClusterRequest) async throws -> DescribeClusterResponse {
+        guard request.endpointType == DescribeClusterResponse().endpointType else {
+            return .init(
+                errorCode: .mismatchedEndpointType, errorMessage: "The cluster has no controllers. Ask for its brokers."
+            )
+        }
+        let roster = try await broker.roster()
+        return .init(
+            clusterID: broker.node.configuration.cluster, controllerID: roster.running[0].id,
+            brokers: roster.running.map { .init(brokerID: $0.id, host: $0.address.host, port: $0.address.port) })
     }
 
     /// Returns the topic or the error for each of some names. For nil it returns all topics that the user may see.
@@ -68,12 +120,18 @@ extension Session {
                 let own = Dictionary(topic.configs.map { ($0.name, $0.value ?? "") }) { $1 }
                 try check(settings: own, roster)
                 let implied = topic.assignments.isEmpty ? broker.defaultPartitionCount : topic.assignments.count
+                let count = topic.numPartitions == -1 ? implied : topic.numPartitions
                 try await streams.create(
-                    topic.name, partitions: topic.numPartitions == -1 ? implied : topic.numPartitions,
-                    TopicSettings(own), isTrial: request.validateOnly)
+                    topic.name, partitions: count, TopicSettings(own), isTrial: request.validateOnly)
+                let created = request.validateOnly ? nil : try await streams.topics([topic.name])[topic.name]
+                return CreateTopicsResponse.Topic(
+                    name: topic.name, topicID: .of(created), numPartitions: count,
+                    replicationFactor: roster.replicaCount,
+                    configs: configs(ofNewTopic: own, roster))
             }
             response.topics.append(
-                .init(name: topic.name, errorCode: outcome.code, errorMessage: outcome.failure?.message))
+                outcome.value
+                    ?? .init(name: topic.name, errorCode: outcome.code, errorMessage: outcome.failure?.message))
         }
         return response
     }
@@ -104,12 +162,25 @@ extension Session {
 
     func deleteTopics(_ request: DeleteTopicsRequest) async throws -> DeleteTopicsResponse {
         var response = DeleteTopicsResponse()
-        for name in request.topicNames {
+        for asked in request.topics + request.topicNames.map({ .init(name: $0) }) {
             let outcome = try await attempt {
-                try check(.manage(topic: name))
-                try await streams.delete(name)
+                guard asked.topicID != .zero else {
+                    let name = asked.name ?? ""
+                    try check(.manage(topic: name))
+                    try await streams.delete(name)
+                    return name
+                }
+                guard let topic = try await topics(withIDs: [asked.topicID])[0] else {
+                    throw TopicReference(id: asked.topicID).absence
+                }
+                guard allows(.manage(topic: topic.name)) else { throw Refusal(.topicAuthorizationFailed, "") }
+                try await streams.delete(topic)
+                return topic.name
             }
-            response.responses.append(.init(name: name, errorCode: outcome.code))
+            response.responses.append(
+                .init(
+                    name: outcome.value ?? asked.name, topicID: asked.topicID, errorCode: outcome.code,
+                    errorMessage: outcome.failure?.message))
         }
         return response
     }

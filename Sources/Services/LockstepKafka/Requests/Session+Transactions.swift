@@ -56,8 +56,12 @@ extension Session {
             in: self)
         let codes = try await attempt(as: request) { membership in
             let positions = zip(asked.addresses, asked.items).map { ($0, $1.committedOffset, $1.committedMetadata) }
-            return try await streams.commit(positions, as: membership, inTransactionOf: caller(of: request)).map {
-                $0.map(ErrorCode.init) ?? ErrorCode.none
+            do {
+                let errors = try await streams.commit(positions, as: membership, inTransactionOf: caller(of: request))
+                return errors.map { $0.map(ErrorCode.init) ?? ErrorCode.none }
+            } catch StreamError.staleMemberEpoch {
+                // A producer knows only the error of the classic protocol.
+                throw StreamError.staleGeneration
             }
         }
         return .init(topics: asked.errors(codes))
@@ -76,11 +80,13 @@ extension Session {
         let roster = try await broker.roster()
         let states = Set(request.stateFilters)
         let producers = Set(request.producerIDFilters)
+        let now = streams.presentTime
         let listed = try await streams.listTransactionalIDs().filter {
             roster.coordinator(of: $0.id).id == broker.id && allows(.transact(id: $0.id))
         }
         .filter { states.isEmpty || states.contains($0.stateName) }
         .filter { producers.isEmpty || producers.contains($0.producer) }
+        .filter { request.durationFilter < 0 || $0.start.map { now - $0 > request.durationFilter } == true }
         return .init(
             transactionStates: listed.map {
                 .init(transactionalID: $0.id, producerID: $0.producer, transactionState: $0.stateName)
@@ -104,6 +110,47 @@ extension Session {
                     topics: topics.map { .init(topic: $0, partitions: $1.map(\.index)) })
             }
             response.transactionStates.append(found.value ?? .init(errorCode: found.code, transactionalID: id))
+        }
+        return response
+    }
+
+    func describeProducers(_ request: DescribeProducersRequest) async throws -> DescribeProducersResponse {
+        let asked = try await AskedPartitions(
+            request.topics.map { ($0.name, $0.partitionIndexes) }, index: \.self, needing: KafkaAccess.read, in: self)
+        let outcomes = try await streams.producers(of: asked.addresses, within: Self.readTimeout)
+        let answers = asked.answers(outcomes) { index, code, result in
+            DescribeProducersResponse.Partition(
+                partitionIndex: index, errorCode: code,
+                activeProducers: (result?.producers ?? []).map {
+                    .init(
+                        producerID: $0.producer.id, producerEpoch: $0.producer.epoch, lastSequence: $0.lastSequence,
+                        lastTimestamp: $0.lastActive, currentTxnStartOffset: $0.transactionStart)
+                })
+        }
+        return .init(topics: answers.map { .init(name: $0.name, partitions: $1) })
+    }
+
+    /// Aborts transactions for an operator. Kafka would write the marker only to the named partitions, and so could tear a transaction.
+    func writeTxnMarkers(_ request: WriteTxnMarkersRequest) async throws -> WriteTxnMarkersResponse {
+        let ids = Dictionary(try await streams.listTransactionalIDs().map { ($0.producer, $0.id) }) { $1 }
+        var response = WriteTxnMarkersResponse()
+        for marker in request.markers {
+            let asked = try await AskedPartitions(
+                marker.topics.map { ($0.name, $0.partitionIndexes) }, index: \.self, needing: KafkaAccess.write,
+                in: self)
+            let codes = try await attempt {
+                guard !marker.transactionResult else {
+                    throw Refusal(.invalidRequest, "Only its producer commits a transaction.")
+                }
+                guard !asked.hasRefusals else { throw Refusal(.operationNotAttempted, "") }
+                guard let id = ids[marker.producerID] else { throw StreamError.unknownProducer }
+                try check(.transact(id: id))
+                try await streams.abort(
+                    transactionOf: id, ProducerEpoch(id: marker.producerID, epoch: marker.producerEpoch),
+                    in: asked.addresses)
+                return asked.addresses.map { _ in ErrorCode.none }
+            }
+            response.markers.append(.init(producerID: marker.producerID, topics: asked.errors(codes)))
         }
         return response
     }

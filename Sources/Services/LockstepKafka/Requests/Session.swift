@@ -43,6 +43,9 @@ final class Session {
     /// The transactional ID of the last batch for which this client had the right to that ID.
     var ownTransactionalID: String?
 
+    /// The names of the topics whose IDs this client has used. A number never gets another name.
+    var topicNames: [Int: String] = [:]
+
     var streams: Streams { broker.streams }
     /// The memory of a large batch in the present response.
     var batchPermit: Connections.Permit?
@@ -50,7 +53,6 @@ final class Session {
     init(_ connection: Connection, _ broker: Broker) {
         self.connection = connection
         self.broker = broker
-
     }
 
     private var isAuthenticated: Bool { if case .done = login { true } else { false } }
@@ -149,6 +151,7 @@ final class Session {
             case .listOffsets: try await listOffsets(request.body())
             case .deleteRecords: try await deleteRecords(request.body())
             case .metadata: try await metadata(request.body())
+            case .describeCluster: try await describeCluster(request.body())
             case .createTopics: try await createTopics(request.body())
             case .createPartitions: try await createPartitions(request.body())
             case .deleteTopics: try await deleteTopics(request.body())
@@ -161,6 +164,9 @@ final class Session {
             case .syncGroup: try await syncGroup(request.body())
             case .heartbeat: try await heartbeat(request.body())
             case .leaveGroup: try await leaveGroup(request.body())
+            case .consumerGroupHeartbeat: try await consumerGroupHeartbeat(request.body())
+            case .consumerGroupDescribe: try await consumerGroupDescribe(request.body())
+            case .shareGroupHeartbeat: shareGroupHeartbeat()
             case .describeGroups: try await describeGroups(request.body())
             case .listGroups: try await listGroups(request.body())
             case .deleteGroups: try await deleteGroups(request.body())
@@ -174,6 +180,8 @@ final class Session {
             case .endTxn: try await endTxn(request.body())
             case .describeTransactions: try await describeTransactions(request.body())
             case .listTransactions: try await listTransactions(request.body())
+            case .describeProducers: try await describeProducers(request.body())
+            case .writeTxnMarkers: try await writeTxnMarkers(request.body())
             case .describeAcls: try describeAcls(request.body())
             case .apiVersions: try apiVersions(request.body())
             case .saslHandshake: try saslHandshake(request.body())

@@ -38,6 +38,14 @@ extension Streams {
 
     package func heartbeat(_ membership: Membership) async throws { try await coordinator.heartbeat(membership) }
 
+    /// Passes a heartbeat of the `consumer` protocol to its group. Only a heartbeat that changes the group is an update.
+    package func heartbeat(_ heartbeat: IncrementalGroup.Heartbeat, in group: String) async throws
+        -> IncrementalGroup.Answer
+    {
+        if let answer = try await coordinator.answerIfUnchanged(heartbeat, in: group) { return answer }
+        return try await coordinator.reconcile(heartbeat, in: group)
+    }
+
     package func leave(_ group: String, member: String, instance: String?) async throws {
         try await coordinator.leave(group, member: member, instance: instance)
     }
@@ -60,14 +68,30 @@ extension Streams {
                 key: PositionKey(entry.partition.id, membership.group),
                 position: Position(entry.partition.name, offset: entry.offset, note: entry.note))
         }
-        if let caller {
-            try await coordinator.addPositions(entries, as: membership, by: caller)
-        } else if try await coordinator.needsCommit(
-            entries, as: membership, at: coordinator.group.presentTime.milliseconds)
-        {
-            try await coordinator.commit(entries, as: membership)
+        if caller == nil, try await !coordinator.needsCommit(entries, as: membership, at: presentTime) { return errors }
+        var interrupted = Set<Int>()
+        try await router.retrying {
+            do {
+                if let caller {
+                    try await coordinator.addPositions(entries, as: membership, by: caller, interrupted: interrupted)
+                } else {
+                    try await coordinator.commit(entries, as: membership, interrupted: interrupted)
+                }
+            } catch let underWay as RemovalsUnderWay {
+                try await interruptCleaners(of: underWay.removals.map(\.partition))
+                interrupted.formUnion(underWay.removals.map(\.stamp))
+                throw Retry.later
+            }
         }
         return errors
+    }
+
+    private func interruptCleaners(of partitions: [PartitionAddress]) async throws {
+        let outcomes = try await router.route(partitions) { shard, _, targets in
+            try await shard.interruptCleaners(of: targets)
+        }
+        // A deleted topic has no cleaner.
+        for case .failure(let error) in outcomes where !(error is StreamError) { throw error }
     }
 
     /// Returns the positions of a group in some topics, or in all topics, and the partitions in which open transactions may change them.

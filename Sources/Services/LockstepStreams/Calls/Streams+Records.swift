@@ -100,6 +100,15 @@ extension Streams {
         return found
     }
 
+    /// Returns a result with the producers of each partition.
+    package func producers(of partitions: [PartitionAddress], within timeout: Duration) async throws
+        -> [PartitionOutcome]
+    {
+        try await router.route(partitions, within: timeout) { shard, _, targets in
+            try await shard.producers(of: targets)
+        }
+    }
+
     /// Returns the first of the records with the greatest time.
     package func latestRecord(of partition: PartitionAddress, isCommitted: Bool) async throws -> (
         offset: Int, time: Int

@@ -34,9 +34,27 @@ extension Streams {
         }
     }
 
+    /// Aborts the open transaction of an ID in all its partitions, as its timeout would, and returns when they have their markers.
+    ///
+    /// - Throws: An error unless the transaction is that of `producer`, and has all of `partitions`.
+    package func abort(transactionOf id: String, _ producer: ProducerEpoch, in partitions: [PartitionAddress])
+        async throws
+    {
+        guard let open = try await transactionalProducer(id)?.open, Set(open.partitions).isSuperset(of: partitions)
+        else {
+            throw StreamError.invalidTransaction("the partition has no open transaction of this producer")
+        }
+        guard open.producer == producer else { throw StreamError.staleEpoch }
+        guard try await coordinator.abort(open.number) else { throw StreamError.invalidTransaction("it has ended") }
+        try await finish(open.number)
+    }
+
     package func transactionalProducer(_ id: String) async throws -> TransactionalProducer? {
         try await coordinator.transactionalProducer(id)
     }
+
+    /// The time of this node's clock, in milliseconds since 1970.
+    package var presentTime: Int { coordinator.group.presentTime.milliseconds }
 
     package func listTransactionalIDs() async throws -> [TransactionListing] {
         try await coordinator.listTransactionalIDs()

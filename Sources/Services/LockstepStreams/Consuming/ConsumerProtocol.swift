@@ -2,14 +2,14 @@
 /// that both kinds can share a group.
 ///
 /// This type writes version 0. Later versions only add fields at the end, so it reads all versions.
-enum ConsumerProtocol {
-    typealias TopicPartitions = (topic: String, partitions: [Int])
+package enum ConsumerProtocol {
+    package typealias TopicPartitions = (topic: String, partitions: [Int])
 
     /// The kind of the members that use these formats.
     static let protocolType = "consumer"
 
     /// Returns a `ConsumerProtocolSubscription`.
-    static func subscription(to topics: [String]) -> [UInt8] {
+    package static func subscription(to topics: [String]) -> [UInt8] {
         var output = ByteWriter()
         output.int16(0)  // version
         output.array(topics) { $0.string($1) }
@@ -25,7 +25,7 @@ enum ConsumerProtocol {
     }
 
     /// Returns a `ConsumerProtocolAssignment`.
-    static func assignment(of assignedPartitions: [TopicPartitions]) -> [UInt8] {
+    package static func assignment(of assignedPartitions: [TopicPartitions]) -> [UInt8] {
         var output = ByteWriter()
         output.int16(0)  // version
         output.array(assignedPartitions) { output, entry in

@@ -1,7 +1,7 @@
 /// Finds out whether the compaction has removed a tombstone that a reader needs.
 ///
 /// ``TombstoneExpiry`` waits for committed positions, so two kinds of reader need this check: a reader without a position, and a consumer
-/// that resumes at given offsets. A pass of the compaction may have begun before that consumer had a position.
+/// that resumes at given offsets. A pass of the compaction may have removed a tombstone before that consumer had a position.
 struct MissedTombstones {
     /// For each partition, the offset before which a removed tombstone needs no report. A partition has no entry until the reader may know one of its values.
     private var harmlessEnds: [Int: Int]

@@ -1,6 +1,7 @@
 import Lockstep
 
-/// The members of a consumer group and their assignments, by Kafka's classic protocol for rebalancing.
+/// The members of a consumer group and their assignments, by Kafka's classic protocol for rebalancing. The members may all use the protocol of
+/// ``IncrementalGroup`` instead.
 ///
 /// In a rebalance all members join again, which begins a generation. The first member, the leader, then assigns the partitions. A member
 /// can commit only in the present generation, so a member that has been replaced cannot move a position. Times are in milliseconds.
@@ -33,7 +34,7 @@ package struct ConsumerGroup: Codable, Sendable {
     @Wire
     package struct Member: Codable, Sendable {
         /// The longest rebalance timeout, which is all that Kafka's 32-bit field can say. A deadline then cannot overflow.
-        private static let rebalanceTimeoutMax = 1 << 31
+        static let rebalanceTimeoutMax = 1 << 31
 
         package var id: String
         /// Kafka's `group.instance.id` of a static member.
@@ -108,7 +109,7 @@ package struct ConsumerGroup: Codable, Sendable {
     }
 
     /// The most members of a group. Each heartbeat goes through its members.
-    private static let membersMax = 1000
+    static let membersMax = 1000
     /// The most bytes of a member's subscriptions, and of its assignment. It allows for all topics that there can be.
     static let memberBytesMax = 8 << 20
     /// The most bytes of all subscriptions, which the leader gets in one answer.
@@ -147,6 +148,53 @@ package struct ConsumerGroup: Codable, Sendable {
     private(set) var isKept: Bool?
     /// The number of positions that the group has committed. A group without members and positions is removed.
     var positionCount = 0
+    /// The members that use the `consumer` protocol. There are none while ``members`` has any.
+    package private(set) var incremental = IncrementalGroup()
+
+    var memberCount: Int { members.count + incremental.members.count }
+
+    /// True if the group has members of the `consumer` protocol.
+    package var isIncremental: Bool { !incremental.members.isEmpty }
+
+    /// The name that Kafka's tools show for the state.
+    package var stateName: String {
+        guard isIncremental else { return phase.rawValue }
+        return incremental.isStable ? Phase.stable.rawValue : "Reconciling"
+    }
+
+    // MARK: - The consumer protocol
+
+    /// Takes the heartbeat of a member that uses the `consumer` protocol.
+    mutating func receive(
+        _ heartbeat: IncrementalGroup.Heartbeat, at now: Int, _ partitions: IncrementalGroup.Partitions
+    )
+        throws(StreamError) -> IncrementalGroup.Answer
+    {
+        guard members.isEmpty else {
+            throw heartbeat.epoch == IncrementalGroup.Heartbeat.joining ? .otherGroupProtocol : .unknownMember
+        }
+        let answer = try incremental.receive(heartbeat, at: now, partitions)
+        kind = ConsumerProtocol.protocolType
+        return answer
+    }
+
+    /// Gives the members of the `consumer` protocol new targets, because a subscribed topic was created, has grown or was deleted.
+    mutating func reassign(_ partitions: IncrementalGroup.Partitions) { incremental.beginEpoch(partitions) }
+
+    /// Removes the members of the `consumer` protocol that are silent, or have kept a revoked partition for too long.
+    mutating func expire(incremental silent: [String], at now: Int, _ partitions: IncrementalGroup.Partitions) {
+        incremental.remove(
+            silent + incremental.members.filter { $0.isRevocationOverdue(at: now) }.map(\.id), partitions)
+    }
+
+    /// Removes a member of the `consumer` protocol for a tool.
+    mutating func remove(incremental id: String, instance: String?, _ partitions: IncrementalGroup.Partitions)
+        throws(StreamError)
+    {
+        let found = incremental.members.first { id.isEmpty ? instance != nil && $0.instance == instance : $0.id == id }
+        guard let found else { throw .unknownMember }
+        incremental.remove([found.id], partitions)
+    }
 
     // MARK: - Joining
 
@@ -163,6 +211,7 @@ package struct ConsumerGroup: Codable, Sendable {
 
     /// Lets a member join, and returns the first generation that can be the answer to that member.
     mutating func join(_ joiner: Member, at now: Int) throws(StreamError) -> Int {
+        guard !isIncremental else { throw .otherGroupProtocol }
         if joiner.isNew != true { try checkInstance(joiner.instance, of: joiner.id) }
         let knownIndex = index(ofInstance: joiner.instance) ?? members.firstIndex { $0.id == joiner.id }
         try checkAdmission(of: joiner, at: knownIndex, now: now)
@@ -316,11 +365,21 @@ package struct ConsumerGroup: Codable, Sendable {
     }
 
     /// Throws unless a member may commit positions. A caller that is no member may commit while the group has no members.
-    mutating func allowCommit(by membership: Membership, at now: Int) throws(StreamError) {
+    mutating func allowCommit(by membership: Membership, in partitions: [PartitionID], at now: Int) throws(StreamError)
+    {
         let isOutsider = membership.generation < 0
-        if isOutsider, phase == .empty { return }
-        try noteAlive(membership, at: now)
+        if isOutsider, memberCount == 0 { return }
+        try checkMember(membership, in: partitions, at: now)
         guard phase != .assigning else { throw .rebalancing }
+    }
+
+    /// Throws unless a member is in a generation or an epoch in which it may move the positions of some partitions.
+    mutating func checkMember(_ membership: Membership, in partitions: [PartitionID], at now: Int) throws(StreamError) {
+        if isIncremental {
+            try incremental.checkCommit(by: membership, in: partitions)
+        } else {
+            try noteAlive(membership, at: now)
+        }
     }
 
     // MARK: - Leaving
@@ -372,10 +431,14 @@ package struct ConsumerGroup: Codable, Sendable {
     }
 
     /// Removes all members, so that they join again and go on from the committed positions.
-    mutating func removeMembers(at now: Int) { remove(members.map(\.id), at: now) }
+    mutating func removeMembers(at now: Int) {
+        remove(members.map(\.id), at: now)
+        incremental.removeMembers()
+    }
 
     /// Returns true if the subscription of a member names a stream. Other bytes that look the same cost only a rebalance.
     func subscribes(to stream: String) -> Bool {
+        if isIncremental { return incremental.members.contains { $0.topics.contains(stream) } }
         var name = ByteWriter()
         name.string(stream)
         return members.contains { $0.strategies.contains { $0.subscription.contains(name.written) } }
@@ -399,11 +462,12 @@ package struct ConsumerGroup: Codable, Sendable {
 
     /// Returns a sentence for each broken invariant of the group.
     func checkInvariants() -> [String] {
-        var violations: [String] = []
+        var violations = incremental.checkInvariants()
         func require(_ condition: Bool, _ violation: @autoclosure () -> String) {
             if !condition { violations.append(violation()) }
         }
         require(Set(members.map(\.id)).count == members.count, "Two members have the same ID.")
+        require(members.isEmpty || !isIncremental, "The members use two protocols.")
         require(members.isEmpty == (phase == .empty), "The phase is \(phase), with \(members.count) members.")
         require(members.allSatisfy { $0.kind == kind }, "A member is not of the kind \"\(kind)\".")
         switch phase {

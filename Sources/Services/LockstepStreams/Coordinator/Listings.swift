@@ -5,7 +5,8 @@ import Lockstep
 package struct GroupListing: Codable, Sendable {
     package let name: String
     package let kind: String
-    package let phase: ConsumerGroup.Phase
+    package let stateName: String
+    package let isIncremental: Bool
 }
 
 /// A transactional ID in the list of all IDs.
@@ -14,4 +15,6 @@ package struct TransactionListing: Codable, Sendable {
     package let id: String
     package let producer: Int
     package let stateName: String
+    /// The beginning of the open transaction, in milliseconds since 1970.
+    package let start: Int?
 }

@@ -15,6 +15,9 @@ package struct Position: Codable, Sendable {
         self.offset = offset
         self.note = note
     }
+
+    /// Returns true if the group has yet to read the record before an offset. A Kafka client can commit a negative number, which counts as no position.
+    func isBefore(_ end: Int) -> Bool { offset >= 0 && offset < end }
 }
 
 /// The key of a consumer group's ``Position`` in one partition. The positions of one stream and one group are neighbors.
@@ -29,6 +32,8 @@ struct PositionKey: Codable, Sendable, Hashable, Comparable {
         self.group = group
         partition = id.index
     }
+
+    var id: PartitionID { PartitionID(stream: stream, index: partition) }
 
     static func all(of group: String, in stream: Int) -> Range<Self> {
         Self(PartitionID(stream: stream, index: 0), group)..<Self(PartitionID(stream: stream, index: .max), group)

@@ -38,6 +38,8 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting, ChecksBeforeCh
     private var liveGroups = ReplicatedSortedMap<String, Bool>()
     /// The positions in a deleted stream stay until ``discard(_:)`` removes them.
     private var positions = ReplicatedSortedMap<PositionKey, Position>()
+    /// The last permission of each partition's cleaner, until a commit has interrupted that cleaner.
+    private var removals = ReplicatedSortedMap<PartitionID, TombstoneRemoval>()
 
     private var producers = ReplicatedSortedMap<String, TransactionalProducer>()
     /// The transactional ID of each open transaction.
@@ -95,6 +97,10 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting, ChecksBeforeCh
         for (group, _) in liveGroups where groups[group]?.deletedTopics?.contains(name) == true {
             change(group) { $0.removeMembers(at: now) }
         }
+        // A classic member finds the topic in its metadata, and asks for a rebalance.
+        for (group, _) in liveGroups where current(group).isIncremental && current(group).subscribes(to: name) {
+            change(group) { $0.reassign(partitions) }
+        }
     }
 
     distributed func grow(_ partition: PartitionAddress, to count: Int, shardCount: Int, isTrial: Bool) throws {
@@ -126,10 +132,12 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting, ChecksBeforeCh
     }
 
     /// Deletes a topic at once, and leaves its positions to a timer.
-    distributed func delete(_ name: String) throws -> Topic {
-        guard let topic = topics[name] else { throw StreamError.noSuchStream(name) }
+    distributed func delete(_ first: PartitionAddress) throws -> Topic {
+        let topic = try topic(of: first)
+        let name = topic.name
         try checkingLimits { timer(after: .zero).discard(topic[0]) }
         for (key, _) in actors.consumers(of: topic.number) { actors[key] = nil }
+        for partition in topic.partitions { removals[partition.id] = nil }
         topics[name] = nil
         partitionCount -= topic.homes.count
         revision = nextStamp()
@@ -226,15 +234,42 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting, ChecksBeforeCh
         var group = current(name)
         let result = try body(&group)
         group.lastUse = now
-        groups[name] = group.phase == .empty && group.positionCount <= 0 ? nil : group
-        liveGroups[name] = group.phase == .empty ? nil : true
+        groups[name] = group.memberCount == 0 && group.positionCount <= 0 ? nil : group
+        liveGroups[name] = group.memberCount == 0 ? nil : true
         return result
     }
 
     private func rebalanceSubscribers(of topic: String) {
         for (name, _) in liveGroups where current(name).subscribes(to: topic) {
-            change(name) { $0.rebalance(afterDeleting: topics[topic] == nil ? topic : nil, at: now) }
+            change(name) { group in
+                if group.isIncremental {
+                    group.reassign(partitions)
+                } else {
+                    group.rebalance(afterDeleting: topics[topic] == nil ? topic : nil, at: now)
+                }
+            }
         }
+    }
+
+    private func partitions(of topic: String) -> [PartitionID] { topics[topic]?.partitions.map(\.id) ?? [] }
+
+    /// Answers a heartbeat of the `consumer` protocol that changes nothing. Returns nil if the heartbeat needs ``reconcile(_:in:)``.
+    @Query distributed func answerIfUnchanged(_ heartbeat: IncrementalGroup.Heartbeat, in name: String) throws
+        -> IncrementalGroup.Answer?
+    {
+        var group = current(name)
+        let former = group.incremental
+        // A heartbeat that begins an epoch changes the group anyway, so the query need not find the real targets.
+        let answer = try group.receive(heartbeat, at: now) { _ in [] }
+        observations.heardMembers.withLock { _ = $0.insert(heartbeat.member) }
+        return group.incremental == former ? answer : nil
+    }
+
+    distributed func reconcile(_ heartbeat: IncrementalGroup.Heartbeat, in name: String) throws
+        -> IncrementalGroup.Answer
+    {
+        try checkRoom(for: name)
+        return try change(name) { try $0.receive(heartbeat, at: now, partitions) }
     }
 
     /// Returns the ID with which a new member joins. A member that repeats its first request then leaves no second member behind.
@@ -280,24 +315,35 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting, ChecksBeforeCh
     }
 
     distributed func leave(_ group: String, member: String, instance: String?) throws {
-        try change(group) { try $0.leave(member, instance: instance, at: now) }
+        try change(group) { group in
+            if group.isIncremental {
+                try group.remove(incremental: member, instance: instance, partitions)
+            } else {
+                try group.leave(member, instance: instance, at: now)
+            }
+        }
     }
 
     distributed func expire(_ silent: [String], in group: String) {
-        change(group) { $0.expire(at: now, isSilent: silent.contains) }
+        change(group) { group in
+            group.expire(at: now, isSilent: silent.contains)
+            group.expire(incremental: silent, at: now, partitions)
+        }
     }
 
     @Query distributed func group(_ name: String) -> ConsumerGroup? { groups[name] == nil ? nil : current(name) }
 
     @Query distributed func listGroups() -> [GroupListing] {
-        groups.map { GroupListing(name: $0.key, kind: $0.value.kind, phase: $0.value.phase) }
+        groups.map { name, group in
+            GroupListing(name: name, kind: group.kind, stateName: group.stateName, isIncremental: group.isIncremental)
+        }
     }
 
     /// Deletes a group that has no members, with its positions.
     distributed func deleteGroup(_ name: String) throws {
         try groups.checkSpelling(of: name)
         guard groups[name] != nil else { throw StreamError.noSuchGroup(name) }
-        guard current(name).phase == .empty, pendingPartitions(of: name).isEmpty else {
+        guard current(name).memberCount == 0, pendingPartitions(of: name).isEmpty else {
             throw StreamError.groupInUse(name)
         }
         // The positions in deleted streams go too. Otherwise `discard` would count them against a later group of this name.
@@ -322,17 +368,27 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting, ChecksBeforeCh
         groups[group]?.lastUse.map { time < $0 + LogLimits.usePrecision } == true
     }
 
-    private func checkCommit(by membership: ConsumerGroup.Membership) throws(StreamError) {
+    private func checkCommit(of committed: [GroupPosition], by membership: ConsumerGroup.Membership) throws(StreamError)
+    {
         try checkRoom(for: membership.group)
         var group = current(membership.group)
-        try group.allowCommit(by: membership, at: now)
+        try group.allowCommit(by: membership, in: committed.map(\.key.id), at: now)
     }
 
     /// Returns the positions that can be stored, with their stamp. Those of a topic that was deleted meanwhile end with that topic.
-    private func admit(_ committed: [GroupPosition]) throws(StreamError) -> [GroupPosition] {
+    ///
+    /// - Parameter interrupted: The stamps of the removals whose cleaners the caller has interrupted.
+    private func admit(_ committed: [GroupPosition], interrupted: Set<Int>) throws -> [GroupPosition] {
+        let overtaken = committed.compactMap { entry in
+            removals[entry.key.id].flatMap { entry.position.isBefore($0.end) ? $0 : nil }
+        }
+        guard overtaken.allSatisfy({ interrupted.contains($0.stamp) }) else {
+            throw RemovalsUnderWay(removals: overtaken)
+        }
+        for removal in overtaken { removals[removal.partition.id] = nil }
         let stamp = nextStamp()
         guard positions.count < LogLimits.positionsMax || committed.allSatisfy({ positions[$0.key] != nil }) else {
-            throw .limitReached("positions of consumer groups", limit: LogLimits.positionsMax)
+            throw StreamError.limitReached("positions of consumer groups", limit: LogLimits.positionsMax)
         }
         return committed.filter(hasTopic).map { entry in
             var position = entry.position
@@ -349,7 +405,7 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting, ChecksBeforeCh
     @Query distributed func needsCommit(
         _ committed: [GroupPosition], as membership: ConsumerGroup.Membership, at time: Int
     ) throws -> Bool {
-        try checkCommit(by: membership)
+        try checkCommit(of: committed, by: membership)
         noteHeard(membership)
         let isKept = liveGroups[membership.group] != nil || wasUsedLately(membership.group, at: time)
         let areStored = committed.allSatisfy {
@@ -358,16 +414,19 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting, ChecksBeforeCh
         return !(isKept && areStored && pendingPartitions(of: membership.group).isEmpty)
     }
 
-    distributed func commit(_ committed: [GroupPosition], as membership: ConsumerGroup.Membership) throws {
-        try checkCommit(by: membership)
-        for entry in try admit(committed) { set(entry.position, for: entry.key) }
+    distributed func commit(
+        _ committed: [GroupPosition], as membership: ConsumerGroup.Membership, interrupted: Set<Int>
+    ) throws {
+        try checkCommit(of: committed, by: membership)
+        for entry in try admit(committed, interrupted: interrupted) { set(entry.position, for: entry.key) }
     }
 
     /// Deletes positions of a group. Returns false for each position that stays, because a member subscribes to its topic.
     distributed func deletePositions(of name: String, in partitions: [PartitionAddress]) throws -> [Bool] {
         try groups.checkSpelling(of: name)
         guard groups[name] != nil else { throw StreamError.noSuchGroup(name) }
-        let subscriptions = current(name).members.map(\.topics)
+        let group = current(name)
+        let subscriptions = group.members.map(\.topics) + group.incremental.members.map { Set($0.topics) }
         return partitions.map { partition in
             let isUnused = subscriptions.allSatisfy { $0?.contains(partition.topic) == false }
             if isUnused { set(nil, for: PositionKey(partition.id, name)) }
@@ -390,13 +449,26 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting, ChecksBeforeCh
             pending: pendingPartitions(of: group))
     }
 
-    /// Returns true if a consumer group or an actor has a position in a partition that is before an offset.
+    /// Returns true if a consumer group, an open transaction or an actor has a position in a partition that is before an offset.
     @Query distributed func hasConsumer(before offset: Int, in id: PartitionID) -> Bool {
-        // A Kafka client can commit a negative number, which counts as no position.
-        func isBefore(_ position: Int?) -> Bool { position.map { $0 >= 0 && $0 < offset } == true }
+        positions.groups(in: id.stream).contains { positions[PositionKey(id, $0)]?.isBefore(offset) == true }
+            || pendingPositions.contains { $0.key.id == id && $0.position.isBefore(offset) }
+            || actors.consumers(of: id.stream).contains { $0.value.offsets[id.index].map { $0 < offset } == true }
+    }
 
-        return positions.groups(in: id.stream).contains { isBefore(positions[PositionKey(id, $0)]?.offset) }
-            || actors.consumers(of: id.stream).contains { isBefore($0.value.offsets[id.index]) }
+    /// Lets a cleaner remove the tombstones before an offset, unless a consumer has yet to read them. The cleaner must have read its partition's state before.
+    distributed func permitRemoval(before end: Int, in partition: PartitionAddress) throws -> Bool {
+        _ = try topic(of: partition)
+        guard !hasConsumer(before: end, in: partition.id) else { return false }
+        // An earlier cleaner may still run.
+        let furthest = removals[partition.id].map { max($0.end, end) } ?? end
+        removals[partition.id] = TombstoneRemoval(partition: partition, end: furthest, stamp: nextStamp())
+        return true
+    }
+
+    /// The positions that the open transactions may commit.
+    private var pendingPositions: [GroupPosition] {
+        openTransactions.compactMap { producers[$0.value]?.open }.flatMap(\.positions)
     }
 
     private func pendingPartitions(of group: String) -> [PartitionName] {
@@ -460,21 +532,25 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting, ChecksBeforeCh
 
     /// Adds positions to a transaction. Older clients name no member, and are fenced by their transactional ID alone.
     distributed func addPositions(
-        _ committed: [GroupPosition], as membership: ConsumerGroup.Membership, by caller: TransactionalProducer.Caller
+        _ committed: [GroupPosition], as membership: ConsumerGroup.Membership, by caller: TransactionalProducer.Caller,
+        interrupted: Set<Int>
     ) throws {
         _ = try producer(of: caller)
         if membership.generation >= 0 || !membership.member.isEmpty {
             var group = current(membership.group)
-            try group.noteAlive(membership, at: now)
+            try group.checkMember(membership, in: committed.map(\.key.id), at: now)
         }
-        _ = try apply(.addPositions(admit(committed), group: membership.group), by: caller, after: nil, marked: [])
+        let admitted = try admit(committed, interrupted: interrupted)
+        _ = try apply(.addPositions(admitted, group: membership.group), by: caller, after: nil, marked: [])
     }
 
-    /// Aborts a transaction whose time is up, if it is still open.
-    distributed func abort(_ transaction: Int) throws {
-        guard let id = openTransactions[transaction], var producer = producers[id] else { return }
+    /// Aborts a transaction whose time is up, or for an operator. Returns false if the transaction has ended.
+    @discardableResult
+    distributed func abort(_ transaction: Int) throws -> Bool {
+        guard let id = openTransactions[transaction], var producer = producers[id] else { return false }
         try producer.beginEpoch(after: producer.producer, at: nextStamp())
         try save(producer, as: id)
+        return true
     }
 
     /// Forgets the decisions whose markers are written.
@@ -515,7 +591,11 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting, ChecksBeforeCh
     }
 
     @Query distributed func listTransactionalIDs() -> [TransactionListing] {
-        producers.map { TransactionListing(id: $0.key, producer: $0.value.producer.id, stateName: $0.value.stateName) }
+        producers.map {
+            TransactionListing(
+                id: $0.key, producer: $0.value.producer.id, stateName: $0.value.stateName,
+                start: $0.value.openTransaction?.start)
+        }
     }
 
     @Query distributed func decision(_ transaction: Int) -> Decision? { decisions[transaction] }
@@ -530,6 +610,11 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting, ChecksBeforeCh
                 Overview.Member(
                     group: name, id: $0.id, sessionTimeout: $0.sessionTimeout,
                     rebalanceTimeout: group.isRebalanceOverdue(at: time) ? $0.rebalanceTimeout : nil)
+            }
+            overview.members += group.incremental.members.map {
+                Overview.Member(
+                    group: name, id: $0.id, sessionTimeout: IncrementalGroup.sessionTimeout,
+                    rebalanceTimeout: $0.isRevocationOverdue(at: time) ? $0.rebalanceTimeout : nil)
             }
         }
         overview.transactions = openTransactions.map {
@@ -551,7 +636,7 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting, ChecksBeforeCh
 
     private func isIdle(group name: String, at time: Int) -> Bool {
         guard let group = groups[name], group.isKept != true, let lastUse = group.lastUse else { return false }
-        return group.phase == .empty && lastUse + LogLimits.usePrecision + LogLimits.idleTimeMax < time
+        return group.memberCount == 0 && lastUse + LogLimits.usePrecision + LogLimits.idleTimeMax < time
     }
 
     private func isIdle(producer id: String, at time: Int) -> Bool {
@@ -623,7 +708,7 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting, ChecksBeforeCh
             where groups[name]?.positionCount != counts[name, default: 0] {
                 violations.append("The positions of \"\(name)\" are miscounted.")
             }
-            if liveGroups.map(\.key) != groups.filter({ $0.value.phase != .empty }).map(\.key) {
+            if liveGroups.map(\.key) != groups.filter({ $0.value.memberCount > 0 }).map(\.key) {
                 violations.append("A group is not supervised.")
             }
             if openTransactions.map(\.key) != producers.compactMap(\.value.open?.number).sorted() {

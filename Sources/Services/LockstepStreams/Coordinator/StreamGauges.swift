@@ -30,7 +30,7 @@ struct StreamGauges {
                 let offsets = Dictionary(committed.map { ($0.key.partition, $0.value.offset) }) { $1 }
                 groupTable.add(
                     [group, name],
-                    values: [Double(groups[group]?.members.count ?? 0), Self.lag(at: offsets, in: states)])
+                    values: [Double(groups[group]?.memberCount ?? 0), Self.lag(at: offsets, in: states)])
                 budget -= states.count
             }
             for (key, actor) in actors.consumers(of: topic.number) {

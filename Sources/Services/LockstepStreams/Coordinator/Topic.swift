@@ -14,7 +14,7 @@ package struct Topic: Codable, Sendable {
 
     package let name: String
     /// The identity of the stream. A later stream of the same name has another number.
-    let number: Int
+    package let number: Int
     /// The coordinator's stamp of the last change.
     var revision = 0
     package internal(set) var settings: TopicSettings

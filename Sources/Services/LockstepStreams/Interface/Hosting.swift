@@ -24,11 +24,12 @@ extension Node {
         let coordinatorOptions = allowing(
             "abort", "addPositions", "apply", "cancelMove", "catchUp", "commit", "configure", "delete", "deleteGroup",
             "deletePositions", "discard", "endMove", "expire", "forget", "initialize", "join", "leave", "newMember",
-            "newProducer", "removeActor", "removeIfIdle", "sync")
+            "newProducer", "permitRemoval", "reconcile", "removeActor", "removeIfIdle", "sync")
         let sharded = try await host(
             Streams.shardFamily(of: name), shards: shards,
             placement: replicas.map { .replicas($0, atLeast: 1) } ?? .everyone,
-            options: allowing("adopt", "clean", "discard", "drop", "follow", "removeRecords", "trim", "write")
+            options: allowing(
+                "adopt", "clean", "discard", "drop", "follow", "interruptCleaners", "removeRecords", "trim", "write")
         ) { StreamShard(actorSystem: $0) }
         let observations = NodeObservations()
         let coordinator = try await host(Streams.coordinatorGroup(of: name), options: coordinatorOptions) {

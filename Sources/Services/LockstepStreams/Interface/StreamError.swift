@@ -44,6 +44,10 @@ public enum StreamError: Error, Codable, Sendable, Hashable, CustomStringConvert
     case incompatibleMember
     /// The session timeout of a member is not between a second and an hour.
     case invalidSessionTimeout
+    /// The members of the consumer group use Kafka's other protocol for groups.
+    case otherGroupProtocol
+    /// The member has missed an epoch of its consumer group.
+    case staleMemberEpoch
     /// The note of a position is longer than 4,096 bytes.
     case noteTooLong
     /// There are as many of the named things as there can be.
@@ -99,10 +103,12 @@ public enum StreamError: Error, Codable, Sendable, Hashable, CustomStringConvert
         case .invalidGroupName: "The name of a consumer group must have 1 to 1,000 bytes."
         case .noSuchGroup(let name): "The consumer group \"\(name)\" does not exist."
         case .groupInUse(let name): "The consumer group \"\(name)\" has members. Stop them first."
-        case .unknownMember, .staleGeneration, .rebalancing:
+        case .unknownMember, .staleGeneration, .staleMemberEpoch, .rebalancing:
             "The members of the consumer group have changed. Join the group again."
         case .incompatibleMember:
             "The members of the consumer group have no assignment strategy in common. Give all members the strategy \"range\"."
+        case .otherGroupProtocol:
+            "The members of the consumer group have another group.protocol. Stop all of them before you change the protocol."
         case .invalidSessionTimeout: "The session timeout must be between a second and an hour."
         case .invalidSetting(let sentence): sentence
         case .invalidTimestamp(let time): "The topic does not allow the timestamp \(time). Check the producer's clock."

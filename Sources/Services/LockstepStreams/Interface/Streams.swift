@@ -56,9 +56,11 @@ public struct Streams: Sendable {
     /// Deletes a stream with its records, and with the positions of its consumers. Its readers get ``StreamError/noSuchStream(_:)``.
     ///
     /// - Throws: ``StreamError/noSuchStream(_:)``.
-    public func delete(_ name: String) async throws {
-        _ = try await topic(name)
-        let topic = try await coordinator.delete(name)
+    public func delete(_ name: String) async throws { try await delete(topic(name)) }
+
+    /// Deletes a stream, and not a later stream of the same name.
+    package func delete(_ known: Topic) async throws {
+        let topic = try await coordinator.delete(known[0])
         await tellShards(of: topic) { shard, _ in try await shard.drop([topic.number]) }
     }
 

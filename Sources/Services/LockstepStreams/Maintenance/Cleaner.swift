@@ -2,6 +2,9 @@ import Lockstep
 
 /// One pass of the compaction over a partition. It finds the last offset of each key among the dirty batches, and then removes the
 /// earlier records of these keys, the aborted records, the markers, and the tombstones that have expired.
+///
+/// The last batch of records that a pass has indexed stays whole and dirty, with the markers after it. Programs that read up to the end offset
+/// rely on a record there, because Kafka never compacts its active segment.
 struct Cleaner {
     /// 128 bits of SipHash with this process's random key, so that no producer can make two keys collide.
     private struct KeyDigest: Hashable {
@@ -60,17 +63,16 @@ struct Cleaner {
     }
 
     mutating func run() async throws {
-        let (end, cleanedBytes) = areDirtyBatchesDue ? try await indexDirtyBatches() : (firstDirty, 0)
+        var completion =
+            areDirtyBatchesDue ? try await indexDirtyBatches() : CleanedRange.Completion(end: firstDirty)
+        let end = completion.end
         var range = CleanedRange(count: partition.cleaning.count)
         var offset = partition.start
         while offset < end {
             let batches = try await read(from: offset).filter { $0.batch.endOffset <= end }
             for (batch, isVisible) in batches {
-                // The last batch stays, if need be without records, so that a reader reaches the end.
-                let isLast = batch.endOffset == end
-                if batch.isMarker, isLast { continue }
                 let cleaned = try batch.filter { try isVisible && keeps(&$0) }
-                if cleaned.recordCount == 0, !isLast {
+                if cleaned.recordCount == 0 {
                     range.replacements.append(.init(end: batch.endOffset, bytes: nil))
                 } else if cleaned.recordCount < batch.recordCount {
                     range.replacements.append(.init(end: batch.endOffset, bytes: cleaned.bytes))
@@ -83,23 +85,30 @@ struct Cleaner {
             range = CleanedRange(count: range.count + 1)
         }
         let waiting = endOfExpiredTombstones == nil ? partition.cleaning.tombstones : nil
-        let tombstones = endOfKeptTombstones.map {
+        completion.tombstones = endOfKeptTombstones.map {
             waiting ?? Partition.Tombstones(end: $0, time: shard.group.presentTime.milliseconds)
         }
-        range.completion = .init(end: end, cleanedBytes: cleanedBytes, tombstones: tombstones)
+        range.completion = completion
         try await shard.clean(range, of: target)
     }
 
-    /// Notes the last offset of each key, and returns the end and the size of the batches that it has covered.
-    private mutating func indexDirtyBatches() async throws -> (end: Int, bytes: Int) {
+    /// Notes the last offset of each key, and returns the part of the partition that this pass cleans.
+    private mutating func indexDirtyBatches() async throws -> CleanedRange.Completion {
+        var completion = CleanedRange.Completion(end: firstDirty, indexedEnd: firstDirty)
         var end = firstDirty
         var bytes = 0
         while end < partition.stableEnd,
             case let batches = try await read(from: end, arrivedBy: now - settings.compactionLagMin), !batches.isEmpty
         {
             for (batch, isVisible) in batches {
-                guard lastOffsets.count < Self.keysMax else { return (end, bytes) }
+                // A pass cleans at least one batch, however many keys that batch has.
+                guard lastOffsets.count < Self.keysMax || completion.end == firstDirty else { return completion }
+                if !batch.isMarker {
+                    completion.end = max(firstDirty, batch.baseOffset)
+                    completion.cleanedBytes = bytes
+                }
                 end = batch.endOffset
+                completion.indexedEnd = end
                 bytes += batch.bytes.count
                 guard isVisible else { continue }
                 // A batch that does not decode replaces no value.
@@ -108,7 +117,7 @@ struct Cleaner {
                 }
             }
         }
-        return (end, bytes)
+        return completion
     }
 
     private mutating func keeps(_ entry: inout RecordBatch.Entry) throws -> Bool {

@@ -122,7 +122,7 @@ struct Maintenance {
                 guard shard.group.isLedHere else { continue }
                 do {
                     let end = try await expiry.endOfExpiredTombstones(
-                        in: topic[index].id, partition, lifetime: topic.settings.tombstoneLifetime,
+                        in: topic[index], partition, lifetime: topic.settings.tombstoneLifetime,
                         at: shard.group.presentTime.milliseconds)
                     var cleaner = Cleaner(of: topic, index, partition, in: shard, removingTombstonesBefore: end)
                     if cleaner.isDue { try await cleaner.run() }

@@ -60,7 +60,7 @@ struct PartitionMove {
                     pauseEnd = .now + Self.writersPause / 2
                 }
             }
-            copy = try await source.copy(moving, after: offset)
+            copy = try await source.copy(moving, after: offset, from: copy?.nextProducer)
         }
     }
 }

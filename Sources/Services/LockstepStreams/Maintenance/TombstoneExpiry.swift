@@ -21,12 +21,20 @@ struct TombstoneExpiry {
     /// - Parameters:
     ///   - lifetime: The topic's `delete.retention.ms`.
     ///   - now: The time of the partition's shard, in milliseconds since 1970.
-    mutating func endOfExpiredTombstones(in id: PartitionID, _ partition: Partition, lifetime: Int, at now: Int)
+    mutating func endOfExpiredTombstones(
+        in address: PartitionAddress, _ partition: Partition, lifetime: Int, at now: Int
+    )
         async throws -> Int?
     {
+        let id = address.id
         guard let tombstones = partition.cleaning.tombstones, now - tombstones.time >= lifetime, pauseEnds[id] == nil
         else { return nil }
-        guard try await coordinator.hasConsumer(before: tombstones.end, in: id) else { return tombstones.end }
+        // The query spares the coordinator an update for as long as a consumer is behind.
+        if try await !coordinator.hasConsumer(before: tombstones.end, in: id),
+            try await coordinator.permitRemoval(before: tombstones.end, in: address)
+        {
+            return tombstones.end
+        }
         pauseEnds[id] = .now + .milliseconds(min(lifetime, Self.pauseMax))
         return nil
     }

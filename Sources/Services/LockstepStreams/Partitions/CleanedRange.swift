@@ -14,10 +14,13 @@ struct CleanedRange: Codable, Sendable {
     /// The result of a whole pass.
     @Wire
     struct Completion: Codable, Sendable {
-        let end: Int
+        /// The offset before which the pass has cleaned.
+        var end: Int
+        /// The offset before which the keys have replaced their earlier records; nil if the pass has only removed tombstones.
+        var indexedEnd: Int?
         /// The former size of the batches that are no longer dirty.
-        let cleanedBytes: Int
-        let tombstones: Partition.Tombstones?
+        var cleanedBytes = 0
+        var tombstones: Partition.Tombstones?
     }
 
     /// The ``Partition/Cleaning/count`` at which the batches were read.

@@ -34,7 +34,7 @@ struct Partition: Codable, Sendable {
         /// The offset before which each key occurs once. The later batches are dirty.
         var end = 0
         var dirtyBytes = 0
-        /// The arrival of the first dirty batch.
+        /// The arrival of the first batch that no pass has indexed.
         var dirtySince: Int?
         var tombstones: Tombstones?
         /// The offset after the last tombstone that has expired and is gone.
@@ -59,9 +59,11 @@ struct Partition: Codable, Sendable {
     /// The offset of the last marker of an aborted transaction.
     var lastAbort = -1
     var cleaning = Cleaning()
-    /// The greatest numbers of a producer and of its transaction that were forgotten at the limit of producers.
+    /// The greatest numbers of a producer and of its transaction that were forgotten for their age.
     var lastForgottenProducer = 0
     var lastForgottenTransaction = 0
+    /// The producer at which the search for idle producers continues; nil to begin with the first producer.
+    var nextProducerToCheck: ProducerKey?
     /// The time of the last restore, which may have lost batches of all earlier producers.
     var restoreTime = 0
 

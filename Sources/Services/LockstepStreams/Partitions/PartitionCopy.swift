@@ -14,6 +14,8 @@ struct PartitionCopy: Codable, Sendable {
     private(set) var partition: Partition?
     private(set) var producerKeys: [ProducerKey] = []
     private(set) var producers: [Producer] = []
+    /// The producer with which the next part begins; nil unless this part has some producers, and not the last of them.
+    private(set) var nextProducer: ProducerKey?
 
     init(of id: PartitionID, after offset: Int, in stored: SummarizedMap<BatchKey, BatchSummary>) {
         self.offset = offset
@@ -26,9 +28,13 @@ struct PartitionCopy: Codable, Sendable {
         }
     }
 
-    mutating func finish(with partition: Partition, _ producers: [(key: ProducerKey, value: Producer)]) {
+    /// Adds the first of the remaining producers, and the partition's state if no producer is left.
+    mutating func add(_ remaining: StoredMap<ProducerKey, Producer>.Entries, finishingWith partition: Partition) {
+        for (key, producer) in remaining {
+            guard producers.count < LogLimits.removalsMax else { return nextProducer = key }
+            producerKeys.append(key)
+            producers.append(producer)
+        }
         self.partition = partition
-        producerKeys = producers.map(\.key)
-        self.producers = producers.map(\.value)
     }
 }

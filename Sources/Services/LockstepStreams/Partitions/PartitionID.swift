@@ -2,11 +2,16 @@ import Lockstep
 
 /// A partition of the stream with a number. A stream that is deleted and created again gets a new number.
 @Wire
-struct PartitionID: Codable, Sendable, Hashable, Comparable {
-    let stream: Int
-    let index: Int
+package struct PartitionID: Codable, Sendable, Hashable, Comparable {
+    package let stream: Int
+    package let index: Int
 
-    static func < (one: Self, other: Self) -> Bool { (one.stream, one.index) < (other.stream, other.index) }
+    package init(stream: Int, index: Int) {
+        self.stream = stream
+        self.index = index
+    }
+
+    package static func < (one: Self, other: Self) -> Bool { (one.stream, one.index) < (other.stream, other.index) }
 }
 
 /// A partition with the name by which its shard is found.

@@ -10,7 +10,7 @@ struct PartitionLogs {
     fileprivate(set) var batches = SummarizedMap<BatchKey, BatchSummary>()
     /// The aborted transactions, by the keys of their markers.
     fileprivate(set) var aborted = StoredMap<BatchKey, AbortedTransaction>()
-    fileprivate(set) var producers = ReplicatedSortedMap<ProducerKey, Producer>()
+    fileprivate(set) var producers = StoredMap<ProducerKey, Producer>()
     /// For some partitions, an offset up to which no batch ends. It only lets a scan skip removed rows, and is not replicated.
     private var trimmedEnds: [PartitionID: Int] = [:]
 
@@ -29,12 +29,14 @@ struct PartitionLogs {
         let offset = partition.end
         if batch.producer != nil || append.id != nil {
             let key = ProducerKey(partition: id, number: batch.producer?.producerID, name: append.id?.producer)
-            var producer = producers[key] ?? Producer()
+            let known = producers[key]
+            var producer = known ?? Producer()
             if let first = try note(append, batch, of: &producer, in: partition, lastEarlierProducer, at: now) {
                 return (first, nil)
             }
             if let identity = batch.producer { try enter(append.transaction, as: identity, producer, in: &partition) }
             producers[key] = producer
+            if known == nil { forgetIdleProducers(of: id, &partition, at: now) }
         }
         partition.latestTime = max(partition.latestTime, batch.maxTimestamp)
         partition.recordsEnd = offset + batch.recordCount
@@ -81,10 +83,12 @@ struct PartitionLogs {
     /// Ends a transaction, unless that has happened. A partition without records of the transaction needs no marker.
     mutating func write(_ marker: Marker, to id: PartitionID, _ partition: inout Partition, at now: Int) {
         let key = ProducerKey(partition: id, number: marker.producer.id)
-        var producer = producers[key] ?? Producer()
+        let known = producers[key]
+        var producer = known ?? Producer()
         producer.lastTransaction = max(
             producer.lastTransaction ?? partition.lastForgottenTransaction, marker.transaction)
         producers[key] = producer
+        if known == nil { forgetIdleProducers(of: id, &partition, at: now) }
         guard let index = partition.transactions.firstIndex(where: { $0.number == marker.transaction }) else { return }
         let open = partition.transactions.remove(at: index)
         var abort: AbortedTransaction?
@@ -125,22 +129,37 @@ struct PartitionLogs {
         if batch.isAbort == true { aborted[key] = nil }
     }
 
-    /// Above the limit, forgets the most idle among some producers that have no open transaction.
-    mutating func forgetIdleProducer(random: () -> UInt64) {
-        guard producers.count > LogLimits.producersMax else { return }
-        let sample = (0..<LogLimits.producerSampleSize).map { _ in
-            producers[ReplicatedIndex(rank: Int(random() % UInt64(producers.count)))]
+    /// Looks at the next few producers of a partition, and forgets those that have been idle for ``LogLimits/idleTimeMax``.
+    ///
+    /// Each new producer calls this, so the idle producers go faster than new ones come, and a partition needs no timer for them.
+    private mutating func forgetIdleProducers(of id: PartitionID, _ partition: inout Partition, at now: Int) {
+        let rest = producers[ProducerKey.all(of: id, from: partition.nextProducerToCheck)]
+        let next = Array(rest.prefix(LogLimits.producersPerCheck + 1))
+        partition.nextProducerToCheck = next.dropFirst(LogLimits.producersPerCheck).first?.key
+        for (key, producer) in next.prefix(LogLimits.producersPerCheck) {
+            let isOpen = partition.transactions.contains { $0.producer.id == key.number }
+            // A program may repeat a named write after any pause.
+            let hasNamedRecords = key.name != nil && producer.endOffset.map { $0 > partition.start } == true
+            guard producer.idleSince + LogLimits.idleTimeMax < now, !isOpen, !hasNamedRecords else { continue }
+            producers[key] = nil
+            if let number = key.number {
+                partition.lastForgottenProducer = max(
+                    partition.lastForgottenProducer, min(number, producer.idleSince * 1000 + LogLimits.clockSkewMax))
+            }
+            if let transaction = producer.lastTransaction {
+                partition.lastForgottenTransaction = max(partition.lastForgottenTransaction, transaction)
+            }
         }
-        let closed = sample.filter { key, _ in
-            partitions[key.partition]?.transactions.contains { $0.producer.id == key.number } != true
+    }
+
+    /// Returns the Kafka producers of a partition for a tool: all that have an open transaction, and the first of the others.
+    func describeProducers(of id: PartitionID, _ partition: Partition) -> [ProducerDescription] {
+        let first = producers[ProducerKey.numbered(of: id)].prefix(LogLimits.describedProducersMax)
+        let numbers = Set(first.compactMap(\.key.number) + partition.transactions.map(\.producer.id))
+        return numbers.sorted().compactMap { number in
+            producers[ProducerKey(partition: id, number: number)]?.described(
+                as: number, with: partition.transactions.first { $0.producer.id == number })
         }
-        guard let (key, idle) = closed.min(by: { $0.value.lastActive < $1.value.lastActive }) else { return }
-        producers[key] = nil
-        guard var partition = partitions[key.partition] else { return }
-        partition.lastForgottenProducer = max(
-            partition.lastForgottenProducer, min(key.number ?? 0, idle.lastActive * 1000 + LogLimits.clockSkewMax))
-        partition.lastForgottenTransaction = max(partition.lastForgottenTransaction, idle.lastTransaction ?? 0)
-        partitions[key.partition] = partition
     }
 
     // MARK: - Removing
@@ -209,7 +228,10 @@ struct PartitionLogs {
         let firstDirty = batches.summaries[BatchKey.all(of: id, after: completion.end)].first?.value
         partition.cleaning.end = completion.end
         partition.cleaning.tombstones = completion.tombstones
-        partition.cleaning.dirtySince = firstDirty?.arrival
+        if let indexedEnd = completion.indexedEnd, (0...partition.end).contains(indexedEnd) {
+            partition.cleaning.dirtySince =
+                batches.summaries[BatchKey.all(of: id, after: indexedEnd)].first?.value.arrival
+        }
         partition.cleaning.dirtyBytes =
             firstDirty.map { max($0.byteCount, partition.cleaning.dirtyBytes &- completion.cleanedBytes) } ?? 0
     }
@@ -220,12 +242,12 @@ struct PartitionLogs {
             partition.end = try RecordBatch(batch.bytes).endOffset
             insert(batch, at: BatchKey(id, end: partition.end), &partition)
         }
+        for (key, producer) in zip(copy.producerKeys, copy.producers) { producers[key] = producer }
         guard let whole = copy.partition else { return }
         // This shard may have batches that the source's retention has removed since.
         let byteCount = exchange(&partition, with: whole).byteCount
         partition.byteCount = byteCount
         partition.phase = .serving
-        for (key, producer) in zip(copy.producerKeys, copy.producers) { producers[key] = producer }
     }
 
     // MARK: - Reading

@@ -22,6 +22,8 @@ package struct PartitionResult: Codable, Sendable {
     package var aborted: [AbortedTransaction] = []
     /// The size of the next batch, if a limit in bytes or in batches has left that batch behind.
     package var nextBatchBytes: Int?
+    /// The producers of the partition, for a query of them.
+    package var producers: [ProducerDescription]?
     /// The progress of the compaction, for a query of offsets, and for a fetch from a partition that has been compacted.
     var cleaning: Partition.Cleaning?
 

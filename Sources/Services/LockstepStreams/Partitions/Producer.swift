@@ -1,4 +1,4 @@
-import Lockstep
+import LockstepStorage
 
 /// A producer in one partition: a Kafka producer has a number, and a Swift producer has a name.
 @Wire
@@ -7,13 +7,57 @@ struct ProducerKey: Codable, Sendable, Hashable, Comparable {
     var number: Int?
     var name: String?
 
-    static func all(of id: PartitionID) -> Range<Self> {
-        Self(partition: id)..<Self(partition: PartitionID(stream: id.stream, index: id.index + 1))
+    /// Returns the keys of a partition's producers, from one producer on or else from the first.
+    static func all(of id: PartitionID, from first: Self? = nil) -> Range<Self> {
+        (first ?? Self(partition: id))..<Self(partition: PartitionID(stream: id.stream, index: id.index + 1))
     }
 
-    static func < (one: Self, other: Self) -> Bool { one.order < other.order }
+    /// Returns the keys of a partition's Kafka producers.
+    static func numbered(of id: PartitionID) -> Range<Self> { all(of: id, from: Self(partition: id, number: 0)) }
 
-    private var order: (PartitionID, Int, String) { (partition, number ?? -1, name ?? "") }
+    static func < (one: Self, other: Self) -> Bool {
+        guard one.place == other.place else { return one.place < other.place }
+        return one.nameBytes.lexicographicallyPrecedes(other.nameBytes)
+    }
+
+    /// The number that stands for a Swift producer. Kafka's numbers are not negative.
+    private static let unnumbered = -1
+
+    private var place: (PartitionID, Int) { (partition, number ?? Self.unnumbered) }
+
+    private var nameBytes: [UInt8] { name.map { Array($0.utf8) } ?? [] }
+}
+
+extension ProducerKey: StoredKey {
+    static var storedKeyForm: String { "ProducerKey" }
+
+    func appendStoredKey(to bytes: inout [UInt8]) {
+        partition.stream.appendStoredKey(to: &bytes)
+        partition.index.appendStoredKey(to: &bytes)
+        place.1.appendStoredKey(to: &bytes)
+        nameBytes.appendStoredKey(to: &bytes)
+    }
+
+    init?(storedKey bytes: inout ArraySlice<UInt8>) {
+        guard let stream = Int(storedKey: &bytes), let index = Int(storedKey: &bytes),
+            let number = Int(storedKey: &bytes), let name = String(storedKey: &bytes)
+        else { return nil }
+        let isNumbered = number != Self.unnumbered
+        self.init(
+            partition: PartitionID(stream: stream, index: index), number: isNumbered ? number : nil,
+            name: isNumbered && name.isEmpty ? nil : name)
+    }
+}
+
+/// A Kafka producer in one partition, as a tool sees it. A number is −1 if it does not apply.
+@Wire
+package struct ProducerDescription: Codable, Sendable {
+    package let producer: ProducerEpoch
+    package let lastSequence: Int
+    /// The time of the last batch or transaction, in milliseconds since 1970.
+    package let lastActive: Int
+    /// The first offset of the producer's open transaction.
+    package let transactionStart: Int
 }
 
 /// The last batches of a producer in one partition, by which a repeated batch is recognized.
@@ -44,6 +88,17 @@ struct Producer: Codable, Sendable {
 
     /// The offset after the producer's last record; nil if the producer has stored none.
     var endOffset: Int? { recent.last.map { $0.offset + $0.count } }
+
+    /// The time of the last batch, or of the beginning of a later transaction, in milliseconds since 1970.
+    var idleSince: Int { lastTransaction.map { max(lastActive, $0 / 1000) } ?? lastActive }
+
+    func described(as number: Int, with open: Partition.OpenTransaction?) -> ProducerDescription {
+        ProducerDescription(
+            producer: open?.producer ?? ProducerEpoch(id: number, epoch: epoch),
+            lastSequence: recent.last.map { ($0.sequence + $0.count - 1) & Int(Int32.max) } ?? -1,
+            lastActive: open.map { max(idleSince, $0.number / 1000) } ?? idleSince,
+            transactionStart: open?.firstOffset ?? -1)
+    }
 
     /// Notes the batch of a Kafka producer, whose sequence numbers count its records without gaps.
     ///

@@ -204,7 +204,6 @@ distributed actor StreamShard: ClientAware, ChecksBeforeChanging {
             try? setAlarm(of: id.stream, by: logs.trim(id, &partition, to: retention, at: now, budget: &budget))
         }
         logs.partitions[id] = partition
-        logs.forgetIdleProducer { context.random.next() }
     }
 
     /// Returns the offset at which a write of Swift was stored in each partition; −1 if the write is new there.
@@ -260,6 +259,14 @@ distributed actor StreamShard: ClientAware, ChecksBeforeChanging {
         logs.partitions[target.id] = partition
     }
 
+    /// Ends the passes of the compaction that are under way in some partitions.
+    distributed func interruptCleaners(of targets: [PartitionTarget]) throws -> [PartitionResult] {
+        try results(for: targets, count: targets.count) { place, partition, _ in
+            partition.cleaning.count += 1
+            logs.partitions[targets[place].id] = partition
+        }
+    }
+
     // MARK: - Reading
 
     /// Returns whole batches. The first batch of a partition may begin before its offset.
@@ -286,6 +293,12 @@ distributed actor StreamShard: ClientAware, ChecksBeforeChanging {
         }
     }
 
+    @Query distributed func producers(of targets: [PartitionTarget]) throws -> [PartitionResult] {
+        try results(for: targets, count: targets.count) { place, partition, result in
+            result.producers = logs.describeProducers(of: targets[place].id, partition)
+        }
+    }
+
     /// Lets the calling client receive the changes of a stream, until its session ends.
     distributed func follow(_ number: Int) {
         guard let client = context.client, !followers[number, default: []].contains(client) else { return }
@@ -304,13 +317,16 @@ distributed actor StreamShard: ClientAware, ChecksBeforeChanging {
         guard try topic(of: target).move?.index == target.id.index, discarded[target.id] == nil else { throw .later }
     }
 
-    @Query distributed func copy(_ target: PartitionTarget, after offset: Int) throws -> PartitionCopy {
+    /// Returns the batches after an offset. After the last batch of a sealed partition come its producers, from one producer on.
+    @Query distributed func copy(_ target: PartitionTarget, after offset: Int, from producer: ProducerKey?) throws
+        -> PartitionCopy
+    {
         try checkMove(of: target)
         guard let partition = logs.partitions[target.id], offset <= partition.end else { throw Retry.later }
         var copy = PartitionCopy(of: target.id, after: offset, in: logs.batches)
         copy.sourceEnd = partition.end
         if copy.isAtEnd, partition.phase == .sealed {
-            copy.finish(with: partition, Array(logs.producers[ProducerKey.all(of: target.id)]))
+            copy.add(logs.producers[ProducerKey.all(of: target.id, from: producer)], finishingWith: partition)
         }
         return copy
     }
