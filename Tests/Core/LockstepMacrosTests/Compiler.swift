@@ -16,7 +16,7 @@ struct Compiler {
     /// Returns the compiler's report from comparing its diagnostics with the `expected-` comments in `files`.
     func verify(_ files: [URL]) throws -> Report {
         // The compiler's own error for a variadic parameter comes with a second diagnostic that has no file.
-        try check(files, ["-verify", "-verify-ignore-unknown"])
+        try check(files, ["-Xfrontend", "-verify", "-Xfrontend", "-verify-ignore-unknown"])
     }
 
     /// Returns the compiler's report for `files`.
@@ -24,7 +24,8 @@ struct Compiler {
         let process = Process()
         let output = Pipe()
         process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
-        process.arguments = ["swiftc", "-frontend"] + options + more + files.map(\.path)
+        // Only the driver knows the folders of the toolchain's own macros, such as `@Resolvable`.
+        process.arguments = ["swiftc", "-whole-module-optimization"] + options + more + files.map(\.path)
         process.standardError = output
         try process.run()
         let text = String(decoding: output.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
