@@ -171,6 +171,16 @@ struct AuditTests {
         }
     }
 
+    @Test("A slow method is logged again only when it takes twice as long, or after an hour")
+    func aSlowMethodDoesNotFillTheLog() {
+        var reports = SlowReports()
+        let runs: [(method: UInt32, duration: Int64, time: Int64)] = [
+            (1, 8, 0), (1, 15, 1), (2, 8, 2), (1, 16, 3), (1, 8, SlowReports.silence), (1, 8, SlowReports.silence + 3),
+        ]
+        let admitted = runs.map { reports.admit($0.method, taking: $0.duration, at: $0.time) }
+        #expect(admitted == [true, false, true, true, false, true])
+    }
+
     /// One wrong replica among three: the other two agree, also at the version where it shows.
     @Test("An audit reports only the first member that differs")
     func tellsTheMemberThatDiffersFromOneThatDoesNot() {

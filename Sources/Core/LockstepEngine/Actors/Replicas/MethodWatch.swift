@@ -5,6 +5,7 @@ final class MethodWatch {
     @exclusivity(unchecked) private var turn = TurnWatch()
     @exclusivity(unchecked) private var pace = MethodPace()
     private var copies = CopyWatch()
+    private var reports = SlowReports()
     private let progress: PollerProgress
     private let schema: ActorSchema
     private let execution: GroupOptions.Execution
@@ -58,7 +59,8 @@ final class MethodWatch {
         pace.forget(method)
         guard !isReplaying else { return }
         metrics.noteSlow()
-        guard let duration = turn.takeSlow() else { return }
+        let duration = turn.duration
+        guard reports.admit(method, taking: duration, at: turn.last) else { return }
         if let fix = copies.fix(within: duration) {
             return logger.warning(
                 "an update took long, probably to copy a large standard collection that a snapshot or a hash was reading",

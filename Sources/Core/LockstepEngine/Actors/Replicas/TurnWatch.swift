@@ -2,14 +2,12 @@ import CLockstep
 
 /// Notices updates that keep a poller from everything else.
 struct TurnWatch {
-    /// The duration above which an update is reported. The clock is coarse, so it may be a few milliseconds more.
+    /// The duration above which an update is slow. The clock is coarse, so it may be a few milliseconds more.
     private static let limit: Int64 = 5_000_000
-    /// The least time between two reports.
-    private static let silence: Int64 = 1_000_000_000
 
-    private var last: Int64 = 0
-    private var slow: Int64 = 0
-    private var silentUntil: Int64 = .min
+    /// The time at which the last update has begun or ended, and the duration of the last update, in nanoseconds.
+    private(set) var last: Int64 = 0
+    private(set) var duration: Int64 = 0
 
     /// Notes that an update begins.
     mutating func begin() { last = lockstep_monotonic_coarse_ns() }
@@ -18,16 +16,9 @@ struct TurnWatch {
     var isSlow: Bool {
         mutating get {
             let now = lockstep_monotonic_coarse_ns()
-            slow = now - last
+            duration = now - last
             last = now
-            return slow > Self.limit
+            return duration > Self.limit
         }
-    }
-
-    /// Returns the duration of the slow update, in nanoseconds; nil if one was reported a moment ago.
-    mutating func takeSlow() -> Int64? {
-        guard last >= silentUntil else { return nil }
-        silentUntil = last + Self.silence
-        return slow
     }
 }
