@@ -60,6 +60,22 @@ struct StoreProcessTests {
         withExtendedLifetime((second, folder)) {}
     }
 
+    @Test("`log find` prints the commands that have all words, as a person would type them")
+    func findsCommands() async throws {
+        let folder = try TemporaryFolder()
+        let (store, _) = try await start(in: folder)
+        for command in [#"SET user:1 "a b\x1b""#, "DEL user:2", "del user:1 other"] { _ = try await ask(0, command) }
+        func find(_ words: String...) async throws -> [Substring] {
+            try await CommandRun(["log", "find", "\(folder.path)/node-1"] + words).lines.map {
+                $0.split(separator: " ", maxSplits: 4).last ?? ""
+            }
+        }
+        #expect(try await find("USER:1") == [#"SET user:1 "a b\x1b""#, "del user:1 other"])
+        #expect(try await find("del", "user:1") == ["del user:1 other"])
+        #expect(try await find("del user:") == ["DEL user:2", "del user:1 other"])
+        withExtendedLifetime((store, folder)) {}
+    }
+
     @Test("At the memory limit, removing every second key lets writes go on")
     func memoryGaps() async throws {
         let folder = try TemporaryFolder()

@@ -78,6 +78,7 @@ extension ExportedUpdate.Value: Encodable {
         case .null: try container.encodeNil()
         case .scalar(let value): try container.encode(value)
         case .text(let text): try container.encode(text)
+        case .bytes(let bytes): try container.encode(bytes.hexDigits)
         case .list(let values): try container.encode(values)
         case .map(let pairs):
             let members: [(String, any Encodable)] = pairs.compactMap { key, value in

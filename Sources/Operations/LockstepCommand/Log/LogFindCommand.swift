@@ -7,8 +7,11 @@ import LockstepLog
 struct LogFindCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "find",
-        abstract:
-            "Print the times of the updates whose arguments contain a text, such as a key or a command of the store.")
+        abstract: "Print the commands of the store, and the other updates, that contain some words, with their times.",
+        discussion: """
+            A line has the time, the group, the version, and the command or the method. An update is written to the log before it \
+            runs, so the log also has the commands that have failed.
+            """)
 
     /// The most matches that are kept in memory to be sorted.
     private static let matchesMax = 100_000
@@ -16,27 +19,21 @@ struct LogFindCommand: ParsableCommand {
     @Argument(help: "A data directory or a backup.")
     var directory: String
 
-    @Argument(help: "The text. The case of the letters A to Z does not matter.")
-    var text: String
-
-    func validate() throws {
-        guard !text.isEmpty else { throw ValidationError("The text is empty.") }
-    }
+    @Argument(help: "The words, such as `del user:1`. The case of the letters A to Z does not matter.")
+    var words: [String]
 
     func run() throws {
+        let text = words.joined(separator: " ")
+        guard let search = WordSearch(text) else { throw ValidationError("Give at least one word to look for.") }
         let store = try LogCommand.open(directory)
-        let pattern = text.utf8.map(Self.lowercased)
-        var matches: [(time: Int64, group: String, version: UInt64)] = []
-        for (group, history) in store.manifest.groups {
-            try store.reader(of: group).forEachRecord(from: history.snapshots.first?.position.index ?? 0) { record in
-                record.forEach { entry, position in
-                    let bytes = entry.payload.lazy.map(Self.lowercased)
-                    guard entry.kind == .update, bytes.indices.contains(where: { bytes[$0...].starts(with: pattern) })
-                    else { return }
-                    matches.append((position.time, group, position.version))
+        var matches: [(time: Int64, line: String)] = []
+        for group in store.manifest.groups.keys.sorted() {
+            try store.reader(of: group).export(0 ... .max, matching: search) { update in
+                matches += Self.descriptions(of: update, matching: search).map {
+                    (update.position.time, "\(group) version \(update.position.version): \($0)")
                 }
                 guard matches.count <= Self.matchesMax else {
-                    throw ProgramFailure("More than \(Self.matchesMax) updates match. Give a longer text.")
+                    throw ProgramFailure("More than \(Self.matchesMax) updates match. Give more words.")
                 }
             }
         }
@@ -44,12 +41,16 @@ struct LogFindCommand: ParsableCommand {
             throw ProgramFailure(
                 "No update in \"\(directory)\" contains \"\(text)\". It may be older than the kept history.")
         }
-        for (time, group, version) in matches.sorted(by: <) {
-            Terminal.writeLine("\(Timestamp(nanoseconds: time).text) \(group) version \(version)")
+        // The sort is stable, so the commands of one update keep their order.
+        for (time, line) in matches.sorted(by: { $0.time < $1.time }) {
+            Terminal.writeLine("\(Timestamp(nanoseconds: time).text) \(line)")
         }
     }
 
-    private static func lowercased(_ byte: UInt8) -> UInt8 {
-        (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(byte) ? byte | 0x20 : byte
+    /// Returns the matching commands of an update of the store, or the method of any other update.
+    private static func descriptions(of update: ExportedUpdate, matching search: WordSearch) -> [String] {
+        let commands = (update.arguments ?? []).flatMap(LoggedCommand.all(in:))
+        guard !commands.isEmpty else { return [update.method ?? update.kind] }
+        return commands.filter { search.matches($0.words) }.map(\.description)
     }
 }

@@ -62,18 +62,8 @@ extension Session {
         let (seconds, microseconds) = (Timestamp.present.nanoseconds / 1000).quotientAndRemainder(dividingBy: 1_000_000)
         var line = "\(seconds).\(String(1_000_000 + microseconds).dropFirst()) [\(database) \(address)]"
         for word in Self.redacted(words, of: command) {
-            line += " \""
-            for byte in word.prefix(Self.monitoredBytesMax) { line += Self.escapes[Int(byte)] }
-            line += word.count > Self.monitoredBytesMax ? "...\"" : "\""
+            line += " \"\(word.escaped(bytesMax: Self.monitoredBytesMax))\""
         }
         for monitor in server.monitors.values { server.subscribers.send(line: line, to: monitor) }
-    }
-
-    private static let escapes = (UInt8.min ... .max).map { byte -> String in
-        switch Unicode.Scalar(byte) {
-        case "\\", "\"", "\n", "\r", "\t": Unicode.Scalar(byte).escaped(asASCII: true)
-        case " "..."~": String(Unicode.Scalar(byte))
-        default: "\\x\(ByteString(hexadecimal: [byte]))"
-        }
     }
 }

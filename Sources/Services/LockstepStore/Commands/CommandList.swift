@@ -51,7 +51,7 @@ package struct CommandList: Sendable, Sequence {
         packed = .own(all)
     }
 
-    init(bytes: [UInt8]) { packed = .own(ByteString(bytes)) }
+    package init(bytes: [UInt8]) { packed = .own(ByteString(bytes)) }
 
     var bytes: [UInt8] { packed.withBytes { Array($0) } }
 

@@ -99,6 +99,21 @@ package struct ByteString: Sendable {
 
     /// The beginning of the string as text of one line, for an error message.
     package var excerpt: String { part(0..<Swift.min(count, 128)).description }
+
+    /// Returns the string as `redis-cli` reads it between double quotes. Three dots stand for the bytes after `bytesMax`.
+    package func escaped(bytesMax: Int) -> String {
+        var text = ""
+        for byte in prefix(bytesMax) { text += Self.escapes[Int(byte)] }
+        return count > bytesMax ? text + "..." : text
+    }
+
+    private static let escapes = (UInt8.min ... .max).map { byte -> String in
+        switch Unicode.Scalar(byte) {
+        case "\\", "\"", "\n", "\r", "\t": Unicode.Scalar(byte).escaped(asASCII: true)
+        case " "..."~": String(Unicode.Scalar(byte))
+        default: "\\x\(ByteString(hexadecimal: [byte]))"
+        }
+    }
 }
 
 extension ByteString: RandomAccessCollection {

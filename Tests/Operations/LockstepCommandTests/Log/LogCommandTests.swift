@@ -26,6 +26,8 @@ struct LogCommandTests {
         )
         #expect(try await logs.expect("export @a") == first + second)
         for line in first + second { _ = try JSONSerialization.jsonObject(with: Data(line.utf8)) }
+        try await logs.expect("find @a TWO one", says: "notes version 1: add(_:)")
+        try await logs.expect("find @a one three", code: 1, says: "No update")
         try await logs.expect("export @a --group other", code: 1, says: "notes")
         try await logs.expect("verify @missing", code: 1)
         #expect(try logs.files(in: "a") == before)

@@ -16,6 +16,7 @@ package struct ExportedUpdate {
         /// A Bool or a number.
         case scalar(any Encodable)
         case text(String)
+        case bytes([UInt8])
         case list([Value])
         case map([(key: Value, value: Value)])
     }
@@ -23,7 +24,11 @@ package struct ExportedUpdate {
 
 extension HistoryReader {
     /// Visits the kept updates among some versions, in order.
-    package func export(_ versions: ClosedRange<UInt64>, _ body: (ExportedUpdate) throws -> Void) throws {
+    ///
+    /// - Parameter search: Unless it is nil, only the updates whose whole messages have its words are decoded and visited.
+    package func export(
+        _ versions: ClosedRange<UInt64>, matching search: WordSearch? = nil, _ body: (ExportedUpdate) throws -> Void
+    ) throws {
         let snapshots = history.snapshots
         guard let first = snapshots.last(where: { $0.position.version < versions.lowerBound }) ?? snapshots.first else {
             return
@@ -37,13 +42,19 @@ extension HistoryReader {
                 if entry.kind != .update { senders = try (WireReader.value(in: entry.payload) as LoggedView).replicas }
                 guard entry.kind != .view else { return }
                 var update = ExportedUpdate(position: position)
-                let isExported = versions.contains(position.version)
+                var isExported = search == nil
                 if entry.kind == .update {
                     update.kind = "part"
                     update.sender = senders.dropFirst(entry.sender).first?.name
-                    parts.withWhole(of: entry, at: position) { isExported ? update.read($0, names: names) : nil }
+                    parts.withWhole(of: entry, at: position) { message -> Void? in
+                        guard versions.contains(position.version), search?.matches([message]) != false else {
+                            return nil
+                        }
+                        isExported = true
+                        return update.read(message, names: names)
+                    }
                 }
-                guard isExported else { return }
+                guard isExported, versions.contains(position.version) else { return }
                 try body(update)
             }
         }
@@ -88,7 +99,7 @@ extension WireReader {
         case .float(let bits): .scalar(Float(bitPattern: bits))
         case .double(let bits): .scalar(Double(bitPattern: bits))
         case .string(let count): .text(String(decoding: try readRaw(count), as: UTF8.self))
-        case .bytes(let count): .text(Array(try readRaw(count)).hexDigits)
+        case .bytes(let count): .bytes(Array(try readRaw(count)))
         case .array(let count), .set(let count):
             .list(try readContents { reader in try (0..<count).map { _ in try reader.readUntyped() } })
         case .map(let count):
