@@ -9,7 +9,7 @@ extension Session {
     func checkMaySee(group: String) throws { if !allows(.join(group: group)) { try check(.describe(group: group)) } }
 
     func findCoordinator(_ request: FindCoordinatorRequest) async throws -> FindCoordinatorResponse {
-        let roster = try await broker.roster()
+        let roster = try await attempt { try await broker.roster() }
         var response = FindCoordinatorResponse(coordinators: [])
         for key in request.coordinatorKeys {
             let found = try await attempt {
@@ -18,7 +18,7 @@ extension Session {
                 case .transaction: try check(.transact(id: key))
                 case nil: throw Refusal(.invalidRequest, "Only consumer groups and transactions have coordinators.")
                 }
-                let entry = roster.coordinator(of: key)
+                let entry = try roster.get().coordinator(of: key)
                 return FindCoordinatorResponse.Coordinator(
                     key: key, nodeID: entry.id, host: entry.address.host, port: entry.address.port)
             }

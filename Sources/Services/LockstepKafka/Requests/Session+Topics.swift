@@ -37,11 +37,11 @@ extension Session {
         let asked = header.requestAPIVersion == 0 && request.topics?.isEmpty == true ? nil : request.topics
         let ids = Array(Set(asked?.map(\.topicID) ?? []).subtracting([.zero]))
         let identified = zip(ids, try await topics(withIDs: ids)).map { (id: $0, topic: $1) }
-        let visibleNames = identified.compactMap(\.topic?.name).filter(maySee)
+        let visible = identified.compactMap(\.topic).filter { maySee($0.name) }.sorted { $0.name < $1.name }
         let named = try await find(
             asked?.filter { $0.topicID == .zero }.map(\.name),
             createsMissing: request.allowAutoTopicCreation && broker.createsTopics)
-        let topics = try await named + (visibleNames.isEmpty ? [] : find(visibleNames, createsMissing: false))
+        let topics = named + visible.map { (name: $0.name, topic: Result<Topic, Refusal>.success($0)) }
         let placements = try await placements(of: topics.compactMap(\.topic.value))
         let roster = try await broker.roster()
         let described = topics.map { name, topic in
