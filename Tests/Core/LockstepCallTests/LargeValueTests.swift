@@ -117,6 +117,7 @@ struct LargeValueTests {
     func interleaving() async throws {
         try await withCluster(of: 2, configure: useShortParts) { nodes in
             let vault = try await hostEverywhere("vault", on: nodes) { Vault(actorSystem: $0) }[0]
+            // These are thousands of parts, which take seconds in a debug build. The two other calls need a few rounds.
             let long = Task { try await vault.put(value(10_000_000)) }
             while try await partBytes(of: vault) == 0 { try Task.checkCancellation() }
             #expect(try await vault.count() == 1)

@@ -178,6 +178,23 @@ struct ClientTests {
         await leave(nodes)
     }
 
+    @Test("The nearest member stays the same when the other members have answered too")
+    func stayWithTheNearestMember() async throws {
+        let nodes = try await cluster.found()
+        _ = try await hostEverywhere("caller", on: nodes) { CallerTeller(actorSystem: $0) }
+        for _ in 0..<10 {
+            let client = try await cluster.connect()
+            let teller = try await client.group(CallerTeller.self, "caller", through: .nearest)
+            let first = try await teller.caller()
+            for member in client.members { _ = try await teller.on(member).askedCaller() }
+            // The client keeps its choice for a moment before it compares the members again.
+            try await Task.sleep(for: .nanoseconds(ClientMap.pauseMin))
+            #expect(try await teller.caller() == first)
+            await client.close()
+        }
+        await leave(nodes)
+    }
+
     @Test("A client finds the only replica of a group")
     func findTheReplicasOfAGroup() async throws {
         let nodes = try await cluster.found()

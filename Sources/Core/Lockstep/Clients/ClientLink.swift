@@ -24,8 +24,8 @@ package final class ClientLink: SocketLink {
     let place: ClientPlace
     /// The member's last report; nil until the member has introduced itself.
     private(set) var view: ClientView?
-    /// The time that it took to reach the member, in nanoseconds.
-    private(set) var distance: Int64?
+    /// The time of the member's first report.
+    private var reachedAt: Int64?
     /// The time that the last answer took, in nanoseconds.
     private(set) var lastRoundTrip: Int64 = 0
     private var pingedAt: Int64 = 0
@@ -52,6 +52,10 @@ package final class ClientLink: SocketLink {
     /// The incarnation of the member.
     var member: UInt64? { view?.speaker }
 
+    /// The time that it took to reach the member, in nanoseconds. Until the member has answered, it is the time so far. So a
+    /// member that is still being reached counts as nearer than another member for as long as it may turn out to be.
+    var distance: Int64 { (reachedAt ?? lockstep_monotonic_ns()) - connection.openedAt }
+
     /// True if calls can be sent.
     var isReady: Bool { view != nil }
 
@@ -67,7 +71,7 @@ package final class ClientLink: SocketLink {
 
     /// Records the member's report.
     func note(_ view: ClientView) {
-        if self.view == nil { distance = lockstep_monotonic_ns() - connection.openedAt }
+        if self.view == nil { reachedAt = lockstep_monotonic_ns() }
         self.view = view
     }
 

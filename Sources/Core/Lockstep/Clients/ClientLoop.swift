@@ -326,7 +326,7 @@ package final class ClientLoop: SocketLoop {
         let candidates = able.map { member in
             Client.MemberPolicy.Candidate(
                 name: member.name, rank: member.rank, isOnThisHost: map.isOnThisHost(member),
-                distance: map.place(of: member).flatMap { link(at: $0)?.distance })
+                distance: distance(to: member))
         }
         // A member that is called by name need not be one that the policy would choose.
         let policy = call.target != nil ? .first : session.policy
@@ -377,6 +377,12 @@ package final class ClientLoop: SocketLoop {
     }
 
     private func link(at place: ClientPlace) -> ClientLink? { links.first { $0.place == place } }
+
+    /// Returns nil for a member whose last connection has failed, so that no call waits for the next attempt.
+    private func distance(to member: ClusterView.Member) -> Int64? {
+        guard let place = map.place(of: member), !map.hasFailed(place) else { return nil }
+        return link(at: place)?.distance
+    }
 
     private func reach(_ member: ClusterView.Member) -> Reach {
         guard let place = map.place(of: member) else { return .unreachable }

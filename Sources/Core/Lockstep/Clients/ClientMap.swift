@@ -95,8 +95,11 @@ struct ClientMap {
     /// True if it is too early for another attempt.
     func rests(_ place: ClientPlace) -> Bool { failures[place].map { $0.until > now() } ?? false }
 
+    /// True if the last attempt at an address has failed.
+    func hasFailed(_ place: ClientPlace) -> Bool { failures[place] != nil }
+
     /// Returns true if an attempt has failed at each of the ``leads()``.
-    mutating func hasTriedAll() -> Bool { leads().allSatisfy { [failures] in failures[$0] != nil } }
+    mutating func hasTriedAll() -> Bool { leads().allSatisfy(hasFailed) }
 
     mutating func noteFailure(of place: ClientPlace) {
         // Members may come back under other names and addresses for ever.

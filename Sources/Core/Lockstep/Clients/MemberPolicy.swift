@@ -29,7 +29,7 @@ extension Client.MemberPolicy {
         let name: String
         let rank: Int
         let isOnThisHost: Bool
-        /// The time that it took to connect to the member, if known.
+        /// The time that it took to connect to the member, or has taken so far; nil if the member cannot be reached.
         let distance: Int64?
     }
 
