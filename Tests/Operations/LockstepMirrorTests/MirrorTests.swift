@@ -236,6 +236,36 @@ struct MirrorTests {
         }
     }
 
+    @Test("A mirror cannot be promoted while the cluster would still accept a second mirror")
+    func noCutBeforeTheFirstGrant() async throws {
+        try await Regions.with { regions in
+            try await regions.start("a")
+            try await regions.hostJournal().add([])
+            let hasCut = try await runBlocking(named: "mirror") {
+                [mirror = regions.mirror(), path = regions.path("mirror")] isCancelled in
+                let finder = MemberFinder(mirror.configuration, logger: mirror.logger)
+                let credentials = try ChannelCredentials(
+                    mirror.configuration, betweenHosts: false, logger: mirror.logger)
+                let follower = Follower(
+                    try MirrorDirectory(at: path, cluster: mirror.configuration.cluster),
+                    WithoutLeaseLinks(try Channels(credentials)), scrubs: false, view: { finder.members })
+                // The mirror has all entries, and the member has answered many polls since.
+                for _ in 0..<30 {
+                    let round = follower.polls.lastRound
+                    while !isCancelled(),
+                        follower.logs.bytesReceived == 0
+                            || !follower.members.values.contains(where: { $0.lastAnsweredRound > round })
+                    {
+                        try follower.turn(clock: now)
+                    }
+                }
+                return follower.lagMeter.covered != nil
+            }
+            #expect(!hasCut)
+            #expect(await refusal { try await regions.promote(acceptingLoss: true) }.contains("no state to promote"))
+        }
+    }
+
     @Test("Another history, a second mirror and a node's directory are refused, and nothing is overwritten")
     func refusals() async throws {
         try await Regions.with { regions in
@@ -270,5 +300,31 @@ struct MirrorTests {
             }
             #expect(try regions.manifest("second").groups == groups)
         }
+    }
+}
+
+/// A transport that opens one channel to each member, so that the mirror can grant no lease.
+private final class WithoutLeaseLinks: Transport {
+    private let channels: Channels
+    private var reached: Set<UInt64> = []
+
+    init(_ channels: Channels) { self.channels = channels }
+
+    var wake: PollWake { channels.wake }
+
+    func open(to address: ChannelAddress) -> UInt64? {
+        reached.insert(address.id).inserted ? channels.open(to: address) : nil
+    }
+
+    func hasRoom(_ channel: UInt64) -> Bool { channels.hasRoom(channel) }
+
+    func send(_ bytes: [UInt8], with descriptor: Descriptor?, on channel: UInt64) {
+        channels.send(bytes, with: descriptor, on: channel)
+    }
+
+    func close(_ channel: UInt64) { channels.close(channel) }
+
+    func takeEvents(waitingUntil deadline: Int64?) -> [(channel: UInt64, event: Channels.Event)] {
+        channels.takeEvents(waitingUntil: deadline)
     }
 }

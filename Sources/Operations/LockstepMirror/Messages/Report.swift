@@ -14,6 +14,8 @@ struct Report: Codable, Sendable {
     let view: UInt64
     /// The incarnations of the members of that view that host groups.
     let hosts: [UInt64]
+    /// True if the member has recorded on disk that it accepts no other mirror.
+    let isBound: Bool
     /// The groups whose status is new or has changed.
     var changed: [String: LogStatus] = [:]
     /// The groups that the member no longer knows.

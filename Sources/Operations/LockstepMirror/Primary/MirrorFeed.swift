@@ -295,7 +295,9 @@ final class MirrorFeed {
         guard unfinishedReport == nil, let mirror, let round = mirror.unansweredRound.take() else { return }
         let view = node.view
         let hosts = view.members.filter { $0.role != .witness }.map(\.incarnation)
-        let report = Report(round: round, time: lockstep_realtime_ns(), view: view.number, hosts: hosts)
+        let report = Report(
+            round: round, time: lockstep_realtime_ns(), view: view.number, hosts: hosts,
+            isBound: keeper.record.mirror == mirror.greeting.mirror)
         unfinishedReport = (report, mirror)
         node.survey { [shared, wake = channels.wake] survey in
             let outcome = survey.map(SurveyOutcome.current) ?? .outdated

@@ -101,7 +101,8 @@ extension Follower {
         try recognizeCluster(of: member)
         if let news = report.revocations { directory.change { $0.denials = news.merging($0.denials ?? news) } }
         hasNewReport = true
-        if directory.record.isAttached { probeCut(afterReportOf: member) }
+        // A cut allows a promotion. So the cluster must refuse a second mirror first, which would go on granting leases.
+        if directory.record.isAttached, report.isBound { probeCut(afterReportOf: member) }
     }
 
     private func removeDeletedGroups(_ histories: [DeletedHistory]) throws {
