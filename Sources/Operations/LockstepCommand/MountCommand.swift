@@ -38,7 +38,7 @@ struct MountCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "The names of the files that the kernel may cache while they are open for reading, so that programs can map them. A writer of such a file gets ETXTBSY meanwhile. Repeat the option for several patterns.",
+            "The names of the files that the kernel may cache while they are open for reading, so that programs can map them. Repeat the option for several patterns.",
             valueName: "pattern"))
     var cache = Mount.usualCachedNames
 

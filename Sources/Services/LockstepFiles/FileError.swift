@@ -34,7 +34,7 @@ public struct FileError: Error, Codable, Sendable, Hashable, CustomStringConvert
         case tooManyLocks
         /// The file was deleted, or the session in which it was opened has ended (`ESTALE`).
         case stale
-        /// A mount caches the file for a reader, so the file cannot be changed in place (`ETXTBSY`).
+        /// Removed files still take the space, because a mount has not yet said whether its programs read them (`ENOSPC`).
         case busy
     }
 
@@ -71,7 +71,7 @@ public struct FileError: Error, Codable, Sendable, Hashable, CustomStringConvert
         case .tooManyLocks: "\(file) has 1,000 locks already. Release some."
         case .stale: "\(file) was deleted, or its session has ended. Open it again."
         case .busy:
-            "\(file) is open as a model file, so it cannot be changed in place. Write a new file, and rename that file."
+            "\(file) does not fit, because a silent mount may still read removed files. Try again when its session has ended."
         }
     }
 }

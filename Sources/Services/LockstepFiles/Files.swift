@@ -49,18 +49,7 @@ public struct Files: Sendable {
     ///
     /// A listing of more than 4,096 entries is not atomic. It has each name that exists during the whole call exactly once.
     public func list(_ path: String = "/") async throws -> [DirectoryEntry] {
-        var entries = [DirectoryEntry]()
-        var directory = path.location
-        while true {
-            let position = entries.last?.position ?? 0
-            let page = try await tree.list(directory, after: position, count: TreeLimits.listedEntriesMax)
-            entries += page
-            guard page.count >= TreeLimits.listedEntriesMax else { break }
-            // The first entry is ".". By its number, the listing stays with this directory even if that is moved.
-            directory = Location(entries[0].attributes.id)
-        }
-        entries.removeAll { $0.position <= DirectoryEntry.parentPosition }
-        return entries.sorted { $0.nameBytes.lexicographicallyPrecedes($1.nameBytes) }
+        try await tree.entries(of: path.location)
     }
 
     /// Returns the target of a symbolic link.
@@ -79,7 +68,7 @@ public struct Files: Sendable {
     /// `NodeConfiguration.valueLimitBytes`; build a larger file under another name with ``append(_:to:)``, and then move it.
     @discardableResult
     public func write(_ bytes: [UInt8], to path: String, permissions: UInt32 = 0o644) async throws -> FileAttributes {
-        try await tree.afterLeases {
+        try await tree.afterMounts {
             try await $0.replace(path.location, NewFile(.file, permissions), content: Blob(bytes))
         }
     }
@@ -89,25 +78,25 @@ public struct Files: Sendable {
     public func create(_ path: String, with bytes: [UInt8] = [], permissions: UInt32 = 0o644) async throws
         -> FileAttributes
     {
-        try await tree.afterLeases {
+        try await tree.afterMounts {
             try await $0.create(path.location, NewFile(.file, permissions), content: Blob(bytes))
         }
     }
 
     /// Overwrites bytes of an existing file, which grows if necessary. A gap before the offset reads as zeros.
     public func write(_ bytes: [UInt8], to path: String, at offset: Int) async throws {
-        _ = try await tree.afterLeases { try await $0.write(Blob(bytes), to: path.location, at: offset, handle: nil) }
+        _ = try await tree.afterMounts { try await $0.write(Blob(bytes), to: path.location, at: offset, handle: nil) }
     }
 
     /// Adds bytes at the end of an existing file, and returns their offset.
     @discardableResult
     public func append(_ bytes: [UInt8], to path: String) async throws -> Int {
-        try await tree.afterLeases { try await $0.write(Blob(bytes), to: path.location, at: nil, handle: nil) }
+        try await tree.afterMounts { try await $0.write(Blob(bytes), to: path.location, at: nil, handle: nil) }
     }
 
     /// Cuts a file to a size in bytes, or extends it with zeros.
     public func truncate(_ path: String, to size: Int) async throws {
-        _ = try await tree.afterLeases {
+        _ = try await tree.afterMounts {
             try await $0.setAttributes(AttributeChange(size: size), at: path.location, follows: true, handle: nil)
         }
     }
@@ -125,7 +114,7 @@ public struct Files: Sendable {
         change.group = group
         change.accessed = accessed.map { .at($0) }
         change.modified = modified.map { .at($0) }
-        return try await tree.afterLeases {
+        return try await tree.afterMounts {
             try await $0.setAttributes(change, at: path.location, follows: true, handle: nil)
         }
     }
@@ -138,7 +127,7 @@ public struct Files: Sendable {
     /// Creates a directory, whose parent must exist.
     @discardableResult
     public func createDirectory(_ path: String, permissions: UInt32 = 0o755) async throws -> FileAttributes {
-        try await tree.afterLeases {
+        try await tree.afterMounts {
             try await $0.create(path.location, NewFile(.directory, permissions), content: Blob())
         }
     }
@@ -146,7 +135,7 @@ public struct Files: Sendable {
     /// Creates a symbolic link. A relative target begins at the directory of the link.
     @discardableResult
     public func createSymbolicLink(_ path: String, to target: String) async throws -> FileAttributes {
-        try await tree.afterLeases {
+        try await tree.afterMounts {
             try await $0.create(path.location, NewFile(.symbolicLink, 0o777), content: Blob(Array(target.utf8)))
         }
     }
@@ -154,24 +143,42 @@ public struct Files: Sendable {
     /// Gives a file a further name, as a hard link does.
     @discardableResult
     public func link(_ path: String, as newPath: String) async throws -> FileAttributes {
-        try await tree.afterLeases { try await $0.link(path.location, as: newPath.location) }
+        try await tree.afterMounts { try await $0.link(path.location, as: newPath.location) }
     }
 
     /// Moves a file or a directory. With `replacing`, a file or an empty directory at the destination is removed in the same step.
     public func move(_ path: String, to destination: String, replacing: Bool = true) async throws {
-        try await tree.afterLeases {
+        try await tree.afterMounts {
             try await $0.move(path.location, to: destination.location, replacing ? .replace : .refuse)
         }
     }
 
     /// Swaps two files or directories, which must both exist.
     public func exchange(_ path: String, with other: String) async throws {
-        try await tree.afterLeases { try await $0.move(path.location, to: other.location, .exchange) }
+        try await tree.afterMounts { try await $0.move(path.location, to: other.location, .exchange) }
     }
 
     /// Removes a file, a link or an empty directory.
     public func remove(_ path: String) async throws {
-        try await tree.afterLeases { try await $0.remove(path.location, isDirectory: nil) }
+        try await tree.afterMounts { try await $0.remove(path.location, isDirectory: nil) }
+    }
+}
+
+extension FileTree.Handle {
+    /// Returns all entries of a directory, sorted by the bytes of their names.
+    func entries(of location: Location) async throws -> [DirectoryEntry] {
+        var entries = [DirectoryEntry]()
+        var directory = location
+        while true {
+            let position = entries.last?.position ?? 0
+            let page = try await list(directory, after: position, count: TreeLimits.listedEntriesMax)
+            entries += page
+            guard page.count >= TreeLimits.listedEntriesMax else { break }
+            // The first entry is ".". By its number, the listing stays with this directory even if that is moved.
+            directory = Location(entries[0].attributes.id)
+        }
+        entries.removeAll { $0.position <= DirectoryEntry.parentPosition }
+        return entries.sorted { $0.nameBytes.lexicographicallyPrecedes($1.nameBytes) }
     }
 }
 
@@ -203,7 +210,8 @@ extension Node {
         if options.ringBytes == nil { options.ringBytes = 8 << 20 }
         // At the memory limit, programs must still be able to read files, and to remove or truncate them.
         options.allowedAtMemoryLimit.formUnion([
-            "remove", "setAttributes", "open", "openForReading", "close", "lock", "setCapacity", "grantLease",
+            "remove", "setAttributes", "open", "pin", "releaseOrphans", "replaceByEmptyFile", "close", "lock",
+            "setCapacity", "grantLease",
             "endLeases", "sweep", "removeBlocks",
         ])
         return Files(try await host(GroupID(name), options: options) { FileTree(actorSystem: $0) })

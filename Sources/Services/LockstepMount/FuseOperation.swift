@@ -25,16 +25,17 @@ enum FuseOperation: Sendable {
     case usage
     case open(UInt64, user: UInt32, truncates: Bool, isReadOnly: Bool)
     case createAndOpen(Location, NewFile, isExclusive: Bool, truncates: Bool)
-    case read(UInt64, handle: UInt64, offset: Int, count: Int)
+    /// With `fillsPages`, the kernel keeps the bytes in its page cache.
+    case read(UInt64, handle: UInt64, offset: Int, count: Int, fillsPages: Bool)
     /// Without an offset, the bytes are appended.
     case write(Blob, file: UInt64, handle: UInt64, offset: Int?)
     case copy(from: Place, to: Place, count: Int)
     /// `SEEK_DATA` or `SEEK_HOLE`. The kernel answers the other kinds of seek itself.
     case seek(UInt64, offset: Int, findsData: Bool)
     /// A process closes one of its descriptors.
-    case flush(UInt64, handle: UInt64, owner: UInt64)
+    case flush(UInt64, owner: UInt64)
     /// The last descriptor of an open file is closed.
     case release(UInt64, handle: UInt64)
     case lock(FileLock, file: UInt64, waits: Bool)
-    case testLock(FileLock)
+    case testLock(FileLock, file: UInt64)
 }

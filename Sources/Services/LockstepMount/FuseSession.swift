@@ -169,7 +169,9 @@ final class FuseSession: @unchecked Sendable {
             pass(req, .createAndOpen(location(parent, name), new, isExclusive: isExclusive, truncates: truncates))
         }
         operations.read = { req, ino, size, off, fi in
-            pass(req, .read(ino, handle: fi!.pointee.fh, offset: off, count: size))
+            // Only a read that goes straight to a process names that process as an owner of locks.
+            let fillsPages = fi!.pointee.lock_owner == 0
+            pass(req, .read(ino, handle: fi!.pointee.fh, offset: off, count: size, fillsPages: fillsPages))
         }
         operations.write = { req, ino, buf, size, off, fi in
             let content = Blob(copying: UnsafeRawBufferPointer(start: buf, count: size))
@@ -187,13 +189,14 @@ final class FuseSession: @unchecked Sendable {
             pass(req, .seek(ino, offset: off, findsData: whence == FuseSession.seekData))
         }
         operations.flush = { req, ino, fi in
-            pass(req, .flush(ino, handle: fi!.pointee.fh, owner: fi!.pointee.lock_owner))
+            pass(req, .flush(ino, owner: fi!.pointee.lock_owner))
         }
         operations.release = { req, ino, fi in pass(req, .release(ino, handle: fi!.pointee.fh)) }
     }
 
     private static func addLockOperations(to operations: inout fuse_lowlevel_ops) {
-        operations.getlk = { req, _, fi, lock in pass(req, .testLock(FileLock(lock!.pointee, fi!.pointee))) }
+        operations.getlk = { req, ino, fi, lock in pass(req, .testLock(FileLock(lock!.pointee, fi!.pointee), file: ino))
+        }
         operations.setlk = { req, ino, fi, lock, sleep in
             pass(req, .lock(FileLock(lock!.pointee, fi!.pointee), file: ino, waits: sleep != 0))
         }

@@ -14,23 +14,11 @@ package final class Mount: Sendable {
         let handle: UInt64
     }
 
-    /// A file that is open for reading only.
-    private struct Reader {
-        /// The attributes at the time when the file was opened.
-        let file: FileAttributes
-        let user: UInt32
-        let isCached: Bool
-        /// The owners that may hold a lock through the handle.
-        var lockOwners: Set<UInt64> = []
-        /// The ``TreeConnection/generation`` in which the handle was opened last.
-        var generation: Int
-    }
-
     /// The formats of models and arrays that programs map into memory.
     package static let usualCachedNames = ["*.safetensors", "*.gguf", "*.onnx", "*.pt", "*.pth", "*.npy", "*.arrow"]
 
-    /// The time between two checks of the cached files that are open.
-    private static let mappingCheckInterval = Duration.seconds(1)
+    /// The time between two checks of the files that are open for reading.
+    private static let readerCheckInterval = Duration.milliseconds(250)
     /// The time between two searches for killed processes, which is the longest that such a process waits for its end.
     private static let killCheckInterval = Duration.milliseconds(250)
     /// The time for which an unmount waits for open requests. It is short, because a request that waits for a lock uses all of it.
@@ -43,9 +31,9 @@ package final class Mount: Sendable {
     private static let retryPause = Duration.milliseconds(250)
     /// The pauses between two queries for a busy lock or file. They double, and the longest pause is the most that a free lock stays unused.
     private static let lockPauses = Duration.milliseconds(1) ... .milliseconds(32)
-    /// The time for which a writer waits for cached readers, or such a reader for writers. The kernel
-    /// reports the closing of a file only after `close` has returned.
-    private static let busyTimeout = Duration.seconds(1)
+    /// The time for which a reader of a cached file waits for its writers. The kernel reports the closing of a file only after `close`
+    /// has returned.
+    private static let writerTimeout = Duration.seconds(1)
 
     /// The most bytes of one `copy_file_range`, as of one read or write of the kernel. A program repeats the call for the rest.
     private static let copiedBytesMax = 1 << 20
@@ -56,8 +44,7 @@ package final class Mount: Sendable {
     private let tree: TreeConnection
     private let requests = OpenRequests()
     private let pages: PageCache
-    /// The readers by their handles.
-    private let readers = Mutex<[UInt64: Reader]>([:])
+    private let readers: Readers
     /// True if the mount shows the files as they were at an earlier time.
     private let isPast: Bool
     private let logger: Logger
@@ -78,6 +65,7 @@ package final class Mount: Sendable {
         self.isPast = time != nil
         self.logger = logger
         tree = try await TreeConnection(client, files: name, at: time, logger: logger)
+        readers = Readers(of: tree)
         _ = try await tree.call { try await $0.usage() }
     }
 
@@ -96,7 +84,7 @@ package final class Mount: Sendable {
             Task.immediate { await self.serve(operation, number, in: session) }
         }
         whenMounted()
-        let reader = Task { try await isPast ? keepPastLoaded() : checkMappings(in: session) }
+        let reader = Task { try await isPast ? keepPastLoaded() : checkReaders(in: session) }
         let watchdog = Task {
             while true {
                 try await Task.sleep(for: Self.killCheckInterval)
@@ -159,7 +147,7 @@ package final class Mount: Sendable {
     {
         let answer: FuseAnswer
         do {
-            answer = try await retryingWhileBusy { try await self.answer(operation, request, in: session) }
+            answer = try await self.answer(operation, request, in: session)
         } catch let error as FileError {
             answer = .status(error.code.errorNumber)
         } catch {
@@ -176,22 +164,6 @@ package final class Mount: Sendable {
         }
     }
 
-    private nonisolated(nonsending) func retryingWhileBusy<Value>(
-        _ body: nonisolated(nonsending) () async throws -> Value
-    ) async throws -> Value {
-        var waited = Duration.zero
-        var pause = Self.lockPauses.lowerBound
-        while true {
-            do {
-                return try await body()
-            } catch let error as FileError where error.code == .busy && waited < Self.busyTimeout {
-                try await Task.sleep(for: pause)
-                waited += pause
-                pause = min(pause * 2, Self.lockPauses.upperBound)
-            }
-        }
-    }
-
     private nonisolated(nonsending) func answer(_ operation: FuseOperation, _ request: UInt64, in session: FuseSession)
         async throws
         -> FuseAnswer
@@ -199,14 +171,14 @@ package final class Mount: Sendable {
         switch operation {
         case .lookUp(let location):
             guard let attributes = try await tree.attributes(at: location) else { return .status(ENOENT) }
-            pages.note(attributes, named: location.path)
+            pages.note(attributes, named: location)
             return .entry(attributes)
         case .attributes(let file, let handle):
             let asked = Timestamp.present
             guard let attributes = try await tree.attributes(at: Location(file)) else { return .status(ESTALE) }
-            if let handle, let reader = readers.withLock({ $0[handle] }), reader.isCached {
+            if let handle, let size = readers[handle]?.cachedSize {
                 // The kernel may ignore a new size in this answer, and would then cut the read short, or fill it up with zeros.
-                guard attributes.size == reader.file.size else { return .status(ESTALE) }
+                guard attributes.size == size else { return .status(ESTALE) }
                 await pages.validate(attributes, asked: asked, in: session)
             }
             return .attributes(attributes)
@@ -235,18 +207,14 @@ package final class Mount: Sendable {
             return .entries(entries, bytesMax: bytesMax)
         case .usage: return .usage(try await tree.call { try await $0.usage() })
         case .open where isPast: return .opened(handle: 0, isCached: true)
-        case .open(let file, let user, truncates: false, isReadOnly: true):
-            let asked = Timestamp.present
-            let generation = tree.generation
-            let ((attributes, isCached), handle) = try await open { tree, handle in
-                try await openForReading(file, as: handle, for: user, wantsCache: pages.contains(file), in: tree)
-            }
-            readers.withLock {
-                $0[handle] = Reader(file: attributes, user: user, isCached: isCached, generation: generation)
-            }
-            if isCached { await pages.validate(attributes, asked: asked, in: session) }
-            return .opened(handle: handle, isCached: isCached)
+        case .open(let file, _, truncates: false, isReadOnly: true): return try await openReader(of: file, in: session)
         case .open(let file, let user, let truncates, _):
+            // Programs may have mapped the file. After this error the kernel looks the name up again, and opens the new file.
+            if truncates, let name = pages.name(of: file),
+                try await tree.call({ try await $0.replaceByEmptyFile(file, named: name) })
+            {
+                return .status(ESTALE)
+            }
             let (_, handle) = try await open { tree, handle in
                 try await tree.open(Location(file), as: handle, for: user, truncates: truncates)
             }
@@ -256,7 +224,8 @@ package final class Mount: Sendable {
                 try await tree.createAndOpen(location, new, as: handle, isExclusive: isExclusive, truncates: truncates)
             }
             return .created(attributes, handle: handle)
-        case .read(let file, let handle, let offset, let count):
+        case .read(let file, let handle, let offset, let count, let fillsPages):
+            if fillsPages, !isPast { pages.note(handle: handle, hasPagesOf: file) }
             return .bytes(try await read(file, through: handle, from: offset, count: count))
         case .write(let bytes, let file, let handle, let offset):
             _ = try await tree.call { try await $0.write(bytes, to: Location(file), at: offset, handle: handle) }
@@ -275,9 +244,9 @@ package final class Mount: Sendable {
                 ? try await tree.call { try await $0.firstData(in: Location(file), from: offset) }
                 : try await firstHole(in: file, from: offset)
             return found.map(FuseAnswer.offset) ?? .status(ENXIO)
-        case .flush(let file, let handle, let owner):
+        case .flush(let file, let owner):
             // Closing any descriptor of a file releases all record locks that the process has on that file.
-            guard forgetLockers(of: file, where: { $0.owner == owner }) else { break }
+            guard let handle = forgetLockers(of: file, where: { $0.owner == owner }).first?.handle else { break }
             _ = try await callUntilAnswered { try await $0.lock(FileLock(handle: handle, owner: owner, .unlocked)) }
         case .release(let file, let handle):
             _ = forgetLockers(of: file) { $0.handle == handle }
@@ -287,14 +256,9 @@ package final class Mount: Sendable {
         case .lock where isPast: break
         case .testLock where isPast: return .conflict(nil)
         case .lock(let lock, let file, let waits):
-            readers.withLock { readers in
-                readers[lock.handle]?.lockOwners.insert(lock.owner)
-                let releasesAll = lock.mode == .unlocked && lock.first == 0 && lock.last == .max
-                if releasesAll { readers[lock.handle]?.lockOwners.remove(lock.owner) }
-            }
             return .status(try await take(lock, on: file, waits: waits, request))
-        case .testLock(let lock):
-            return .conflict(try await tree.call { try await $0.conflict(with: lock) }.map(hidingOtherHosts))
+        case .testLock(let lock, let file):
+            return .conflict(try await tree.call { try await $0.conflict(with: lock, on: file) }.map(hidingOtherHosts))
         }
         return .status(0)
     }
@@ -311,11 +275,13 @@ package final class Mount: Sendable {
 
     // MARK: - Open files
 
-    /// Opens a file with a new handle. If the outcome is unknown, the handle is closed, because the file may be open.
+    private func newHandle() -> UInt64 { firstHandle &+ handleCount.add(1, ordering: .relaxed).oldValue }
+
+    /// Opens a file for writing, with a new handle. If the outcome is unknown, the handle is closed, because the file may be open.
     private nonisolated(nonsending) func open<Value>(
         _ body: nonisolated(nonsending) (FileTree.Handle, UInt64) async throws -> Value
     ) async throws -> (Value, handle: UInt64) {
-        let handle = firstHandle &+ handleCount.add(1, ordering: .relaxed).oldValue
+        let handle = newHandle()
         do {
             return (try await tree.call { try await body($0, handle) }, handle)
         } catch let error as LockstepError where error.code == .outcomeUnknown {
@@ -325,18 +291,25 @@ package final class Mount: Sendable {
     }
 
     private nonisolated(nonsending) func close(_ handle: UInt64) async {
-        readers.withLock { $0[handle] = nil }
+        pages.note(handle: handle, hasPagesOf: nil)
+        let isKnownToTree = !isPast && readers.remove(handle)?.mayBePinned != false
         // `callUntilAnswered` outlasts the failures of the cluster. Each write was answered by itself, so closing loses no data.
-        if !isPast { try? await callUntilAnswered { try await $0.close(handle) } }
+        if isKnownToTree { try? await callUntilAnswered { try await $0.close(handle) } }
     }
 
     /// Makes a call that can be repeated, however long the cluster is out of reach. Otherwise a lock could stay without a holder.
     private nonisolated(nonsending) func callUntilAnswered<Value>(
         while isWanted: () -> Bool = { true }, _ body: nonisolated(nonsending) (FileTree.Handle) async throws -> Value
     ) async throws -> Value {
+        try await repeatUntilAnswered(while: isWanted) { try await tree.call(body) }
+    }
+
+    private nonisolated(nonsending) func repeatUntilAnswered<Value>(
+        while isWanted: () -> Bool, _ body: nonisolated(nonsending) () async throws -> Value
+    ) async throws -> Value {
         while true {
             do {
-                return try await tree.call(body)
+                return try await body()
             } catch let error as LockstepError {
                 report(error)
                 if isWanted() { try await Task.sleep(for: Self.retryPause) }
@@ -347,35 +320,47 @@ package final class Mount: Sendable {
 
     // MARK: - Readers
 
-    /// Opens a reader. The reader may not cache a file that is being written.
-    private nonisolated(nonsending) func openForReading(
-        _ file: UInt64, as handle: UInt64, for user: UInt32, wantsCache: Bool, in tree: FileTree.Handle
-    ) async throws -> (attributes: FileAttributes, isCached: Bool) {
-        let location = Location(file)
+    /// Opens a file for reading only. The kernel may cache a file with a chosen name, unless that file is being written.
+    private nonisolated(nonsending) func openReader(of file: UInt64, in session: FuseSession) async throws -> FuseAnswer
+    {
+        let handle = newHandle()
+        readers.add(handle, of: file)
         do {
-            let attributes = try await retryingWhileBusy {
-                try await tree.openForReading(location, as: handle, for: user, wantsCache ? .cached : .direct)
-            }
-            return (attributes, wantsCache)
-        } catch let error as FileError where error.code == .busy {
-            return (try await tree.openForReading(location, as: handle, for: user, .direct), false)
+            let asked = Timestamp.present
+            let cached = pages.name(of: file) == nil ? nil : try await attributesAfterWriters(of: file)
+            let attributes = if let cached { cached } else { try await tree.attributes(at: Location(file)) }
+            if attributes?.linkCount ?? 0 == 0 { try await readers.pin(handle) }
+            guard let cached else { return .opened(handle: handle, isCached: false) }
+            readers.change(handle) { $0.cachedSize = cached.size }
+            pages.note(handle: handle, hasPagesOf: file)
+            await pages.validate(cached, asked: asked, in: session)
+            return .opened(handle: handle, isCached: true)
+        } catch {
+            Task { await close(handle) }
+            throw error
+        }
+    }
+
+    /// Returns the attributes of a file when it has no writer; nil if a writer stays.
+    private nonisolated(nonsending) func attributesAfterWriters(of file: UInt64) async throws -> FileAttributes? {
+        let deadline = ContinuousClock.now + Self.writerTimeout
+        var pause = Self.lockPauses.lowerBound
+        while true {
+            let attributes = try await tree.call { try await $0.attributes(ofUnwritten: file) }
+            guard attributes == nil, .now < deadline else { return attributes }
+            try await Task.sleep(for: pause)
+            pause = min(pause * 2, Self.lockPauses.upperBound)
         }
     }
 
     private nonisolated(nonsending) func read(_ file: UInt64, through handle: UInt64, from offset: Int, count: Int)
         async throws -> [UInt8]
     {
-        nonisolated(nonsending) func attempt() async throws -> [UInt8] {
-            // A program that reads a mapping would get SIGBUS for an error.
-            try await callUntilAnswered(while: { readers.withLock { $0[handle]?.isCached == true } }) {
-                try await $0.read(Location(file), from: offset, count: count, handle: isPast ? nil : handle)
-            }
-        }
-        do {
-            return try await attempt()
-        } catch let error as FileError where error.code == .stale {
-            try await reopen(handle)
-            return try await attempt()
+        // A read that names its handle fails once the session, and so the handle's locks, have ended.
+        let needsSession = !isPast && readers[handle]?.lockOwners.isEmpty != true
+        // A program that reads a mapping would get SIGBUS for an error.
+        return try await callUntilAnswered(while: { readers[handle]?.cachedSize != nil }) {
+            try await $0.read(Location(file), from: offset, count: count, handle: needsSession ? handle : nil)
         }
     }
 
@@ -389,48 +374,22 @@ package final class Mount: Sendable {
         return nil
     }
 
-    /// Opens the handle of a reader again after its session has ended, unless the reader may have lost a lock, or the file has changed.
-    /// A cached reader stays closed while the file has a writer.
-    private nonisolated(nonsending) func reopen(_ handle: UInt64) async throws {
-        guard let reader = readers.withLock({ $0[handle] }), reader.lockOwners.isEmpty,
-            let file = try await tree.attributes(at: Location(reader.file.id)), file.size == reader.file.size,
-            reader.isCached || file.modified == reader.file.modified
-        else { return }
-        let generation = tree.generation
-        do {
-            _ = try await tree.call { tree in
-                if reader.isCached {
-                    return try await tree.openForReading(Location(file.id), as: handle, for: reader.user, .cached)
-                }
-                return try await openForReading(file.id, as: handle, for: reader.user, wantsCache: false, in: tree)
-                    .attributes
-            }
-        } catch let error as FileError where error.code == .busy {
-            return
-        } catch let error as FileError where error.code == .invalid {
-            // Another request has opened the handle.
-        }
-        let isReleased = readers.withLock { readers in
-            readers[handle]?.generation = generation
-            return readers[handle] == nil
-        }
-        if isReleased { await close(handle) }
-    }
-
-    /// Opens the cached files again after a lost session, and drops the pages of those that have changed meanwhile. A program that reads
-    /// a mapping causes no request. Runs until the task is cancelled.
-    private func checkMappings(in session: FuseSession) async throws {
+    /// Keeps removed files for their readers, and drops the pages of the open files that have changed. Neither a
+    /// mapping nor `sendfile` asks the mount before it uses a page. Runs until the task is cancelled.
+    private func checkReaders(in session: FuseSession) async throws {
         while true {
-            try await Task.sleep(for: Self.mappingCheckInterval)
-            for (handle, reader) in readers.withLock({ $0.filter(\.value.isCached) }) {
-                let asked = Timestamp.present
-                // After an error the pages stay, and the next check tries again.
-                guard let file = try? await tree.attributes(at: Location(reader.file.id)) else { continue }
-                if reader.generation < tree.generation { try? await reopen(handle) }
-                // The pages of a replaced file are its only copy, and no writer can open that file any more.
-                let mayChange = reader.generation < tree.generation && file.linkCount > 0
-                if mayChange { pages.forgetVersion(of: file.id) }
-                await pages.validate(file, asked: asked, in: session)
+            try await Task.sleep(for: Self.readerCheckInterval)
+            do {
+                try await readers.releaseOrphans()
+                for id in pages.filesInUse {
+                    let asked = Timestamp.present
+                    // The pages of a file that was removed during a lost session are its only copy.
+                    guard let file = try? await tree.call({ try await $0.attributes(at: Location(id), follows: false) })
+                    else { continue }
+                    await pages.validate(file, asked: asked, in: session)
+                }
+            } catch {
+                // The orphans and the pages stay, and the next check tries again.
             }
         }
     }
@@ -443,6 +402,11 @@ package final class Mount: Sendable {
     {
         var pause = Self.lockPauses.lowerBound
         func isAwaited() -> Bool { requests.isOpen(request) }
+        try await repeatUntilAnswered(while: isAwaited) { try await readers.pin(lock.handle) }
+        readers.change(lock.handle) { reader in
+            let releasesAll = lock.mode == .unlocked && lock.first == 0 && lock.last == .max
+            if releasesAll { reader.lockOwners.remove(lock.owner) } else { reader.lockOwners.insert(lock.owner) }
+        }
         while true {
             let takesRecordLock = !lock.isWholeFile && lock.mode != .unlocked
             if takesRecordLock {
@@ -457,19 +421,19 @@ package final class Mount: Sendable {
                 try await Task.sleep(for: pause)
                 guard !requests.isInterrupted(request) else { return EINTR }
                 pause = min(pause * 2, Self.lockPauses.upperBound)
-                conflict = try await callUntilAnswered(while: isAwaited) { try await $0.conflict(with: lock) }
+                conflict = try await callUntilAnswered(while: isAwaited) { try await $0.conflict(with: lock, on: file) }
             } while conflict != nil
             guard isAwaited() else { return EINTR }
         }
     }
 
-    /// Forgets some lockers of a file. Returns true if there were any.
-    private func forgetLockers(of file: UInt64, where isGone: (Locker) -> Bool) -> Bool {
+    /// Forgets some lockers of a file, and returns them.
+    private func forgetLockers(of file: UInt64, where isGone: (Locker) -> Bool) -> Set<Locker> {
         lockers.withLock { lockers in
-            guard let all = lockers[file], all.contains(where: isGone) else { return false }
-            let kept = all.filter { !isGone($0) }
-            lockers[file] = kept.isEmpty ? nil : kept
-            return true
+            guard let all = lockers[file] else { return [] }
+            let gone = all.filter(isGone)
+            lockers[file] = gone.count == all.count ? nil : all.subtracting(gone)
+            return gone
         }
     }
 

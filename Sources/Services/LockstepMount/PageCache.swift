@@ -12,36 +12,40 @@ final class PageCache: Sendable {
     private static let settlingTime = Duration.seconds(1)
 
     private let patterns: [String]
-    /// The files whose names match, each with the attributes of the version that its pages show at least; nil if the pages may be older.
-    private let files = Mutex<[UInt64: FileAttributes?]>([:])
+    /// The files whose names match, each with the name under which the kernel has last looked it up.
+    private let names = Mutex<[UInt64: Location]>([:])
+    /// The attributes of the version that a file's pages show at least. A file whose pages may be older is missing.
+    private let versions = Mutex<[UInt64: FileAttributes]>([:])
+    /// The file of each open handle through which the kernel may have pages.
+    private let users = Mutex<[UInt64: UInt64]>([:])
 
     /// - Parameter patterns: The names of the cached files, with the wildcards of a shell.
     init(patterns: [String]) { self.patterns = patterns }
 
     /// Notes the result of a lookup, which the kernel makes before it opens a file.
-    func note(_ file: FileAttributes, named name: [UInt8]) {
+    func note(_ file: FileAttributes, named location: Location) {
         guard file.kind == .file else { return }
-        let name = String(decoding: name, as: UTF8.self)
+        let name = String(decoding: location.path, as: UTF8.self)
         let matches = patterns.contains { fnmatch($0, name, 0) == 0 }
-        files.withLock { files in
-            // With a second name, another process may be about to open the file under that name.
-            if !matches, file.linkCount == 1 { files[file.id] = nil }
-            guard matches, files[file.id] == nil else { return }
-            if files.count >= Self.filesMax, let other = files.keys.first { files[other] = nil }
-            files[file.id] = .some(nil)
-        }
+        // With a second name, another process may be about to open the file under that name.
+        guard matches || file.linkCount == 1 else { return }
+        names.withLock { Self.set(matches ? location : nil, for: file.id, in: &$0) }
     }
 
-    func contains(_ file: UInt64) -> Bool { files.withLock { $0[file] != nil } }
+    /// Returns the name under which a file may be cached; nil if it has no such name.
+    func name(of file: UInt64) -> Location? { names.withLock { $0[file] } }
 
-    /// Lets the next ``validate(_:asked:in:)`` drop the pages of a file.
-    func forgetVersion(of file: UInt64) { files.withLock { $0[file] = .some(nil) } }
+    /// Notes that the kernel may have pages of a file through a handle, or with nil that the handle is closed.
+    func note(handle: UInt64, hasPagesOf file: UInt64?) { users.withLock { $0[handle] = file } }
+
+    /// The open files of which the kernel may have pages.
+    var filesInUse: Set<UInt64> { users.withLock { Set($0.values) } }
 
     /// Returns when the kernel has no pages of a file that are older than some attributes.
     ///
     /// - Parameter asked: A time before the attributes were read.
     func validate(_ file: FileAttributes, asked: Timestamp, in session: FuseSession) async {
-        if case let cached?? = files.withLock({ $0[file.id] }) {
+        if let cached = versions.withLock({ $0[file.id] }) {
             // The pages of a replaced file are its only copy after a lost session.
             let isOnlyReplaced = file.linkCount == 0 && file.modified == cached.modified && file.size == cached.size
             if file.changed == cached.changed || isOnlyReplaced { return }
@@ -52,6 +56,13 @@ final class PageCache: Sendable {
                 continuation.resume()
             }
         }
-        files.withLock { $0[file.id] = .some(file.changed + Self.settlingTime < asked ? file : nil) }
+        versions.withLock { Self.set(file.changed + Self.settlingTime < asked ? file : nil, for: file.id, in: &$0) }
+    }
+
+    private static func set<Value>(_ value: Value?, for file: UInt64, in files: inout [UInt64: Value]) {
+        if value != nil, files.count >= filesMax, files[file] == nil, let other = files.keys.first {
+            files[other] = nil
+        }
+        files[file] = value
     }
 }

@@ -145,7 +145,7 @@ extension FileError.Code {
         case .tooManyOpenFiles: ENFILE
         case .tooManyLocks: ENOLCK
         case .stale: ESTALE
-        case .busy: ETXTBSY
+        case .busy: ENOSPC
         }
     }
 }

@@ -29,8 +29,10 @@ final class TreeConnection: Sendable {
         cache = Mutex(time == nil ? AttributeCache(at: .now) : nil)
         open = {
             let files = try await client.files(name)
-            guard let time else { return files.tree.reading(.leased) }
-            return files.at(time: time).tree
+            if let time { return files.at(time: time).tree }
+            // From here on, the tree keeps removed files until this mount has looked at them.
+            try await files.tree.releaseOrphans(through: 0)
+            return files.tree.reading(.leased)
         }
         state = Mutex(State(tree: try await open()))
     }
@@ -46,7 +48,7 @@ final class TreeConnection: Sendable {
         while true {
             let (tree, generation) = state.withLock { ($0.tree, $0.generation) }
             do {
-                return try await tree.afterLeases(body)
+                return try await tree.afterMounts(body)
             } catch let error as LockstepError
                 where [.sessionExpired, .groupDeleted].contains(error.code) && .now < deadline
             {
@@ -73,7 +75,13 @@ final class TreeConnection: Sendable {
     private nonisolated(nonsending) func requestLease() async {
         let start = ContinuousClock.now
         // Without a lease the mount caches nothing, and asks the cluster each time.
-        let epoch = try? await call { try await $0.grantLease(.random(in: .min ... .max)) }
+        let epoch = try? await call { tree -> UInt64? in
+            switch try await tree.renewLease(at: .present) {
+            case .renewed(let epoch): epoch
+            case .needsGrant: try await tree.grantLease(.random(in: .min ... .max))
+            case .refused: nil
+            }
+        }
         cache.withLock { $0?.noteLease(of: epoch, requestedAt: start, at: .now) }
     }
 
@@ -91,7 +99,7 @@ final class TreeConnection: Sendable {
             state.tree = try result.get()
             state.generation = generation + 1
             logger.warning(
-                "The session of the mount has ended. Its locks are released, and the files that were open give ESTALE, unless they were only read and are unchanged."
+                "The session of the mount has ended. Its locks are released, and the files that were open for writing or had a lock give ESTALE."
             )
         }
     }

@@ -46,9 +46,11 @@ struct FilesTests {
             let other = Location(Location.root, [98])
             let new = NewFile(mode: 0o100644, user: 0, group: 0)
             #expect(try await [tree.grantLease(1), tree.grantLease(2)] == [1, 1])
+            #expect(try await tree.renewLease(at: .present) == .renewed(epoch: 1))
             let changes: [() async throws -> Any] = [
                 { try await tree.create(file, new, content: Blob()) },
                 { try await tree.replace(file, new, content: Blob()) },
+                { try await tree.replaceByEmptyFile(2, named: file) },
                 { try await tree.link(file, as: other) }, { try await tree.remove(file, isDirectory: nil) },
                 { try await tree.move(file, to: other, .replace) },
                 { try await tree.write(Blob(), to: file, at: 0, handle: nil) },
@@ -57,8 +59,35 @@ struct FilesTests {
                 { try await tree.createAndOpen(file, new, as: 1, isExclusive: true, truncates: false) },
             ]
             for change in changes { await #expect(throws: LeaseConflict.self) { _ = try await change() } }
+            #expect(try await tree.renewLease(at: Timestamp(nanoseconds: 0)) == .refused)
             try await files.create("a")
             #expect(try await tree.grantLease(3) != 1)
+        }
+    }
+
+    @Test("A removed file keeps its space until each mount has released it, and a pinned file stays")
+    func orphansWaitForMounts() async throws {
+        try await withCluster(of: 1) { nodes in
+            let files = try await nodes[0].files(options: GroupOptions())
+            var configuration = ClientConfiguration(cluster: nodes[0].configuration.cluster)
+            configuration.key = nodes[0].configuration.key
+            let client = try await Client.connect(configuration)
+            let mount = try await client.files().tree
+            try await mount.releaseOrphans(through: 0)
+            let pinned = try await files.write([1], to: "pinned").id
+            let other = try await files.write([2], to: "other").id
+            for name in ["pinned", "other"] { try await files.remove(name) }
+            // A mount that has not looked at the files holds them beyond their least time.
+            try await Task.sleep(for: .nanoseconds(TreeLimits.orphanNanoseconds))
+            try await files.tree.sweep()
+            #expect(try await mount.orphans(among: [Location.root, pinned, other]) == [pinned, other])
+            try await mount.pin(pinned, as: 7)
+            try await mount.releaseOrphans(through: mount.lastOrphan())
+            try await files.tree.sweep()
+            #expect(try await mount.read(Location(pinned), from: 0, count: 9, handle: nil) == [1])
+            #expect(try await failure { try await mount.attributes(at: Location(other), follows: false) } == .stale)
+            #expect(try await files.tree.checkInvariants() == [])
+            await client.close()
         }
     }
 

@@ -24,7 +24,7 @@ private struct RandomCaller {
         let handle = UInt64(random.pick(1...3))
         let offset = random.pick(0...4 * Blocks.blockBytes)
         let bytes = Blob([UInt8](repeating: 1, count: random.pick([0, 10, Blocks.blockBytes + 1])))
-        switch random.pick(0...17) {
+        switch random.pick(0...19) {
         case 0...1: _ = try await tree.create(location, newFile(.directory), content: Blob())
         case 2: _ = try await tree.create(location, newFile(.symbolicLink), content: Blob(other.path))
         case 3: _ = try await tree.replace(location, newFile(.file), content: bytes)
@@ -39,6 +39,10 @@ private struct RandomCaller {
             _ = try await tree.createAndOpen(
                 location, newFile(.file), as: handle, isExclusive: false, truncates: random.oneIn(2))
         case 14: try await tree.close(handle)
+        case 15...16:
+            guard let file = try await tree.attributes(at: location, follows: false) else { return }
+            guard random.oneIn(2) else { return try await tree.pin(file.id, as: handle) }
+            _ = try await tree.replaceByEmptyFile(file.id, named: location)
         default:
             let first = Int64(random.pick(0...5))
             let lock = FileLock(

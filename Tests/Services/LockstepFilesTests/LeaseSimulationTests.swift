@@ -7,7 +7,9 @@ import Testing
 /// Two mounts look at the size of one file, which two writers raise. Messages are late, and the group's clock jumps.
 private final class LeaseSimulation {
     /// A rule that is taken out.
-    enum InjectedBug: CaseIterable { case shortWait, termFromGrant, endsAnyLease, oneEpoch, storesAnyAnswer }
+    enum InjectedBug: CaseIterable {
+        case shortWait, termFromGrant, renewsForEver, endsAnyLease, oneEpoch, storesAnyAnswer
+    }
 
     /// The true size of the file.
     private(set) var size = 0
@@ -22,6 +24,8 @@ private final class LeaseSimulation {
     private var groupTime = Timestamp(nanoseconds: 0)
     private var leases = ReadLeases()
     private var lastLease: UInt64 = 0
+    /// The epoch of the last grant, until the tree changes.
+    private var lastEpoch: UInt64?
     private var caches: [AttributeCache]
 
     init(seed: UInt64, injectedBug: InjectedBug? = nil) {
@@ -76,13 +80,26 @@ private final class LeaseSimulation {
     }
 
     private func requestLease(_ mount: Int) {
-        send { [self, requested = clock] in
-            let lease = random.next()
-            let epoch = leases.grant(lease, at: groupTime).map { injectedBug == .oneEpoch ? 0 : $0 }
-            if epoch != nil { lastLease = lease }
+        let requested = clock
+        func answer(_ epoch: UInt64?) {
             send { [self] in
                 caches[mount].noteLease(
-                    of: epoch, requestedAt: injectedBug == .termFromGrant ? clock : requested, at: clock)
+                    of: epoch.map { injectedBug == .oneEpoch ? 0 : $0 },
+                    requestedAt: injectedBug == .termFromGrant ? clock : requested, at: clock)
+            }
+        }
+        send { [self] in
+            if injectedBug == .renewsForEver, let lastEpoch { return answer(lastEpoch) }
+            switch leases.renew(at: groupTime) {
+            case .renewed(let epoch): answer(epoch)
+            case .refused: answer(nil)
+            case .needsGrant:
+                send { [self] in
+                    let lease = random.next()
+                    lastEpoch = leases.grant(lease, at: groupTime)
+                    if lastEpoch != nil { lastLease = lease }
+                    answer(lastEpoch)
+                }
             }
         }
     }
@@ -91,6 +108,7 @@ private final class LeaseSimulation {
         do throws(LeaseConflict) {
             try leases.admitChange(at: groupTime)
             size += 1
+            lastEpoch = nil
             after(.milliseconds(draw(1000))) { self.write() }
         } catch {
             after(injectedBug == .shortWait ? ReadLeases.term : ReadLeases.wait) { [self] in

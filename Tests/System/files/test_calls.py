@@ -14,6 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from harness.programs import LOCKSTEP
+from harness.waiting import until
 
 pytestmark = pytest.mark.quick
 
@@ -127,6 +128,23 @@ def test_sendfile_after_an_open_sends_the_present_bytes(folders, tmp_path):
         with open(folders[1] / "a", "rb") as source, open(tmp_path / "copy", "wb") as copy:
             os.sendfile(copy.fileno(), source.fileno(), 0, 100)
         assert (tmp_path / "copy").read_bytes() == text
+
+
+def test_sendfile_sends_a_change_of_another_mount_at_once_after_fstat_and_soon_without(folders, tmp_path):
+    (folders[0] / "a").write_bytes(b"first")
+    with open(folders[1] / "a", "rb") as source, open(folders[0] / "a", "r+b", buffering=0) as writer:
+
+        def sent():
+            with open(tmp_path / "copy", "wb") as copy:
+                os.sendfile(copy.fileno(), source.fileno(), 0, 100)
+            return (tmp_path / "copy").read_bytes()
+
+        for text in [b"first", b"other", b"a longer text"]:
+            os.pwrite(writer.fileno(), text, 0)
+            os.fstat(source.fileno())
+            assert sent() == text
+        os.pwrite(writer.fileno(), b"A", 0)
+        until(lambda: sent() == b"A longer text", "sendfile sends the new bytes")
 
 
 def test_copy_file_range_copies_what_another_mount_has_written_since_the_open(folders):

@@ -1,6 +1,5 @@
 """Files that the kernel caches, such as the weights of a model."""
 
-import contextlib
 import errno
 import fcntl
 import mmap
@@ -27,17 +26,37 @@ def test_a_new_mapping_sees_each_change_even_with_the_same_size_and_time(folders
             assert mapping[:] == b"%d" % number
 
 
-def test_a_mapped_file_can_be_replaced_but_not_changed_in_place(folders):
+def test_a_mapped_file_keeps_its_bytes_when_it_is_saved_again_or_replaced(folders):
     ours, theirs = (folder / "a.npy" for folder in folders)
     theirs.write_bytes(b"old")
-    with mapped(ours) as mapping:
-        for change in [lambda: open(theirs, "r+b").close(), lambda: os.truncate(theirs, 1), lambda: theirs.write_bytes(b"new")]:
-            with pytest.raises(OSError) as refusal:
-                change()
-            assert refusal.value.errno == errno.ETXTBSY
-        (folders[1] / "draft").write_bytes(b"new")
-        (folders[1] / "draft").rename(theirs)
-        assert (mapping[:], ours.read_bytes()) == (b"old", b"new")
+    theirs.chmod(0o640)
+    with mapped(ours) as first:
+        theirs.write_bytes(b"second")
+        assert theirs.stat().st_mode & 0o777 == 0o640
+        with mapped(ours) as second:
+            (folders[1] / "draft").write_bytes(b"new")
+            (folders[1] / "draft").rename(theirs)
+            # Without readers, the former versions would be gone by now.
+            time.sleep(4)
+            assert (first[:], second[:], ours.read_bytes()) == (b"old", b"second", b"new")
+
+
+def test_a_change_in_place_reaches_a_cached_read_at_once_and_a_mapping_soon(folders):
+    ours, theirs = (folder / "a.npy" for folder in folders)
+    theirs.write_bytes(b"old")
+    with mapped(ours) as mapping, open(ours, "rb") as reader, open(theirs, "r+b") as writer:
+        assert mapping[:] == b"old"
+        os.pwrite(writer.fileno(), b"new", 0)
+        assert os.pread(reader.fileno(), 9, 0) == b"new"
+        os.pwrite(writer.fileno(), b"end", 0)
+        until(lambda: mapping[:] == b"end", "the mapping has the new bytes")
+
+
+def test_a_model_file_with_a_second_name_is_emptied_under_both_names(folders):
+    (folders[0] / "a.npy").write_bytes(b"old")
+    os.link(folders[0] / "a.npy", folders[0] / "b.npy")
+    (folders[0] / "a.npy").write_bytes(b"new")
+    assert (folders[1] / "b.npy").read_bytes() == b"new"
 
 
 def test_a_reader_that_comes_after_a_writer_caches_nothing_and_does_not_disturb_that_writer(folders):
@@ -115,7 +134,7 @@ def test_a_read_of_a_cached_file_outlasts_an_outage(cluster, monkeypatch):
         assert copying.result() == 1
 
 
-def test_a_reader_outlives_a_lost_session_unless_it_had_a_lock_or_its_file_has_changed(cluster):
+def test_a_reader_outlives_a_lost_session_unless_it_had_a_lock(cluster):
     cluster = cluster()
     lost, other = cluster.mount("--session-timeout", "1s"), cluster.mount()
     for name in ["a.safetensors", "locked", "changed"]:
@@ -125,31 +144,22 @@ def test_a_reader_outlives_a_lost_session_unless_it_had_a_lock_or_its_file_has_c
         with cluster.processes[lost].stopped(), open(other / "locked") as waiter:
             fcntl.flock(waiter, fcntl.LOCK_EX)
         (other / "changed").write_bytes(b"new")
+        assert changed.read() == b"new"
+        (other / "a.safetensors").write_bytes(b"new")
+        time.sleep(4)
         assert mapping[:] == b"old"
-        with pytest.raises(OSError, match="Text file busy"):
-            (other / "a.safetensors").write_bytes(b"new")
-        for file in [locked, changed]:
-            with pytest.raises(OSError) as refusal:
-                file.read()
-            assert refusal.value.errno == errno.ESTALE
+        with pytest.raises(OSError) as refusal:
+            locked.read()
+        assert refusal.value.errno == errno.ESTALE
 
 
-def test_a_mapping_shows_no_stale_page_of_a_file_whose_writer_came_during_a_lost_session(cluster):
+def test_a_removed_file_waits_for_a_reader_whose_mount_is_paused(cluster):
     cluster = cluster()
-    lost, other = cluster.mount("--session-timeout", "1s"), cluster.mount()
-    (lost / "a.npy").write_bytes(b"old")
-    with mapped(lost / "a.npy") as mapping, open(lost / "lock", "w") as holder, open(cluster.store.path("copy"), "w+b") as copy:
-
-        def contents():
-            with contextlib.suppress(OSError):
-                return os.pread(copy.fileno(), os.pwrite(copy.fileno(), mapping, 0), 0)
-
-        assert contents() == b"old"
-        fcntl.flock(holder, fcntl.LOCK_EX)
-        with cluster.processes[lost].stopped(), open(other / "lock") as waiter:
-            fcntl.flock(waiter, fcntl.LOCK_EX)
-            writer = (other / "a.npy").open("r+b")
-        with writer:
-            until(lambda: contents() is None, "the mapping has no page")
-            writer.write(b"new")
-        assert until(contents, "the mapping is readable") == b"new"
+    paused, other = cluster.mount("--session-timeout", "60s"), cluster.mount()
+    (other / "a").write_bytes(b"old")
+    with open(paused / "a", "rb") as reader:
+        with cluster.processes[paused].stopped():
+            (other / "a").unlink()
+            time.sleep(4)
+        time.sleep(2)
+        assert reader.read() == b"old"

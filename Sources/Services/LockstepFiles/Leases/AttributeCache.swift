@@ -25,7 +25,7 @@ package struct AttributeCache: Sendable {
 
     /// The most entries, which take about ten megabytes. A full cache is emptied.
     private static let entriesMax = 1 << 16
-    /// The number of lookups in quick succession that make a lease worth its update.
+    /// The number of lookups in quick succession that make a lease worth the wait of the next writer.
     private static let burstMin = 32
     /// The longest pause within a burst. With longer pauses, a lease would answer only one or two lookups.
     private static let burstPauseMax = ReadLeases.term / 2

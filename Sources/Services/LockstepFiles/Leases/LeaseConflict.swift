@@ -11,8 +11,27 @@ struct LeaseConflict: Error, Codable, CustomStringConvertible {
 }
 
 extension FileTree.Handle {
+    /// The pause before a change is repeated that needs the space of removed files, and the number of such repeats. A mount releases
+    /// those files four times a second.
+    private static var orphanPause: Duration { .milliseconds(50) }
+    private static var orphanWaitsMax: Int { 40 }
+
+    /// Makes a call. If it is a change that has to wait for the mounts, waits for them, and makes the call again.
+    package nonisolated(nonsending) func afterMounts<Value>(
+        _ body: nonisolated(nonsending) (Self) async throws -> Value
+    ) async throws -> Value {
+        for _ in 0..<Self.orphanWaitsMax {
+            do {
+                return try await afterLeases(body)
+            } catch let error as FileError where error.code == .busy {
+                try await Task.sleep(for: Self.orphanPause)
+            }
+        }
+        return try await afterLeases(body)
+    }
+
     /// Makes a call. If it is a change that read leases hold back, waits until they are over, and makes the call again.
-    package nonisolated(nonsending) func afterLeases<Value>(
+    private nonisolated(nonsending) func afterLeases<Value>(
         _ body: nonisolated(nonsending) (Self) async throws -> Value
     ) async throws -> Value {
         for attempt: UInt8 in 0...ReadLeases.lastAttempt {

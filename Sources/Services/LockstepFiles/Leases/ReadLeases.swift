@@ -19,6 +19,8 @@ struct ReadLeases: Codable, Sendable {
     private var first: UInt64?
     /// The number of the last lease; nil if the tree has no lease.
     private var last: UInt64?
+    /// True once a change has been refused because of the last lease, which is then not renewed.
+    private var isEnding = false
     /// The time before which no lease is granted, so that readers cannot starve a writer.
     private var refusesUntil = Timestamp(nanoseconds: 0)
 
@@ -27,13 +29,24 @@ struct ReadLeases: Codable, Sendable {
         guard now >= refusesUntil else { return nil }
         if first == nil { first = lease }
         last = lease
+        isEnding = false
         return first
+    }
+
+    /// Grants the last lease for another term, unless a writer waits for its end. This changes nothing, so a query can do it.
+    ///
+    /// - Parameter time: The mount's time. The time of a quiet group stands still.
+    func renew(at time: Timestamp) -> LeaseRenewal {
+        if let first, !isEnding { return .renewed(epoch: first) }
+        return time >= refusesUntil ? .needsGrant : .refused
     }
 
     /// Throws if the tree must not change yet.
     mutating func admitChange(at now: Timestamp) throws(LeaseConflict) {
         refusesUntil = max(refusesUntil, now + Self.quiet)
-        if let last { throw LeaseConflict(lease: last) }
+        guard let last else { return }
+        isEnding = true
+        throw LeaseConflict(lease: last)
     }
 
     /// Ends all leases, if a lease that is over is still the last. Each attempt of a writer doubles the time that is kept free for its

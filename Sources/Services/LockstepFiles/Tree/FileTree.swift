@@ -19,10 +19,9 @@ package distributed actor FileTree: ClientAware, GaugeReporting, ChecksBeforeCha
     /// The names of ``links`` by their directories and positions, in the order in which they are listed.
     private var listings = StoredMap<NumberPair, [UInt8]>()
     private var blocks = Blocks()
-    /// The open files by their handles, which the clients choose at random.
+    /// The writers and the pinned readers by their handles, which the clients choose at random.
     private var openFiles = ReplicatedMap<UInt64, OpenFile>()
-    /// The readers of each file that has any, by its inode number.
-    private var readers = ReplicatedMap<UInt64, ReaderCounts>()
+    private var mounts = MountProgress()
     /// The locks of each file that has any, by its inode number.
     private var locks = ReplicatedMap<UInt64, [FileLock]>()
     /// The charge of each orphan, which is a file that has no name and is not open. The key is the time at which the file has become
@@ -175,6 +174,9 @@ package distributed actor FileTree: ClientAware, GaugeReporting, ChecksBeforeCha
     @Query package distributed func usage() -> FileUsage {
         FileUsage(capacity: capacity, usedBytes: usedBytes, fileCount: fileCount)
     }
+
+    /// Returns whether a mount has a read lease from the beginning of this call on, or could get one with ``grantLease(_:)``.
+    @Query package distributed func renewLease(at time: Timestamp) -> LeaseRenewal { leases.renew(at: time) }
 
     /// Returns the epoch of a new read lease; nil if the tree is being changed.
     package distributed func grantLease(_ lease: UInt64) -> UInt64? { leases.grant(lease, at: context.now) }
@@ -345,13 +347,12 @@ package distributed actor FileTree: ClientAware, GaugeReporting, ChecksBeforeCha
         guard offset <= Self.sizeMax - bytes.count else { throw FileError(.tooLarge, location.path) }
         guard inode.orphanedAt == nil else { throw FileError(.stale, location.path) }
         guard !bytes.isEmpty else { return offset }
-        try checkUncached(inode, at: location)
         let growth = blocks.growth(byWriting: offset..<offset + bytes.count, of: inode.content)
         try reserve(growth, for: location)
         blocks.write(bytes, at: offset, of: inode.content)
         inode.attributes.size = max(inode.attributes.size, offset + bytes.count)
         inode.attributes.storedBytes += growth
-        if let handle, openFiles[handle]?.user != Self.rootUser { inode.dropPrivileges() }
+        if let handle, openFiles[handle]?.writer != Self.rootUser { inode.dropPrivileges() }
         inode.attributes.modified = context.now
         inode.attributes.changed = context.now
         save(inode)
@@ -370,7 +371,6 @@ package distributed actor FileTree: ClientAware, GaugeReporting, ChecksBeforeCha
             inode = try file(at: location, handle: handle)
             guard size >= 0 else { throw FileError(.invalid, location.path) }
             guard size <= Self.sizeMax else { throw FileError(.tooLarge, location.path) }
-            try checkUncached(inode, at: location)
             resize(&inode, to: size)
         } else {
             inode = try find(location, follows: follows).existing()
@@ -385,10 +385,6 @@ package distributed actor FileTree: ClientAware, GaugeReporting, ChecksBeforeCha
         inode.attributes.changed = context.now
         save(inode)
         return inode.attributes
-    }
-
-    private func checkUncached(_ inode: Inode, at location: Location) throws(FileError) {
-        if let counts = readers[inode.id], counts.cached > 0 { throw FileError(.busy, location.path) }
     }
 
     /// Cuts or extends the content of a file. The caller must save the inode.
@@ -407,36 +403,56 @@ package distributed actor FileTree: ClientAware, GaugeReporting, ChecksBeforeCha
 
     // MARK: - Open files and locks
 
-    /// Opens a file for a client. An open file outlives its names until it is closed or the client's session ends.
+    /// Opens a file for a client that may write it. An open file outlives its names until it is closed or the client's session ends.
     package distributed func open(_ location: Location, as handle: UInt64, for user: UInt32, truncates: Bool) throws
         -> FileAttributes
     {
         if truncates { try leases.admitChange(at: context.now) }
         let session = try session(opening: handle)
-        let inode = try file(at: location, handle: nil)
-        try checkUncached(inode, at: location)
-        return open(inode, as: handle, for: user, in: session, truncates: truncates)
+        return open(try file(at: location, handle: nil), as: handle, for: user, in: session, truncates: truncates)
     }
 
-    /// Opens a file for reading only. Handles that cache a file and handles that may write it exclude each other: the later call throws `busy`.
-    package distributed func openForReading(
-        _ location: Location, as handle: UInt64, for user: UInt32, _ access: ReadAccess
-    ) throws -> FileAttributes {
+    /// Gives the name of a file to a new, empty file, so that the readers of the former file keep its bytes. Returns false, and does
+    /// nothing, if the file is empty, or if another name, a writer or a lock would stay with the former file.
+    package distributed func replaceByEmptyFile(_ id: UInt64, named location: Location) throws -> Bool {
+        try leases.admitChange(at: context.now)
+        let old = try file(at: Location(id), handle: nil)
+        guard old.attributes.linkCount > 0 else { throw FileError(.stale) }
+        let isShared = old.attributes.linkCount > 1 || old.writerCount > 0 || locks[id] != nil
+        guard !isShared, old.attributes.size > 0 else { return false }
+        let name = Name(directory: location.base, bytes: location.path)
+        guard links[name]?.file == id else { return false }
+        let mode = old.attributes.mode & ~(ModeBits.setUserID | ModeBits.setGroupID)
+        _ = make(NewFile(mode: mode, user: old.attributes.user, group: old.attributes.group), at: name, content: Blob())
+        return true
+    }
+
+    /// Returns the attributes of a file that no client has open for writing; otherwise nil.
+    @Query package distributed func attributes(ofUnwritten id: UInt64) throws -> FileAttributes? {
+        let inode = try file(at: Location(id), handle: nil)
+        return inode.writerCount == 0 ? inode.attributes : nil
+    }
+
+    /// Registers the handle of a reader, which can then take locks, and keeps its file until ``close(_:)``. A repeat does nothing.
+    package distributed func pin(_ id: UInt64, as handle: UInt64) throws {
+        guard openFiles[handle]?.file != id else { return }
         let session = try session(opening: handle)
-        let inode = try file(at: location, handle: nil)
-        let hasWriters = inode.openCount > readers[inode.id, default: ReaderCounts()].all
-        if access == .cached, hasWriters { throw FileError(.busy, location.path) }
-        let attributes = open(inode, as: handle, for: user, in: session, truncates: false)
-        openFiles[handle]?.reading = access
-        countReaders(1, of: inode.id, access)
-        return attributes
+        _ = open(try file(at: Location(id), handle: nil), as: handle, for: nil, in: session, truncates: false)
     }
 
-    private func countReaders(_ growth: Int, of file: UInt64, _ access: ReadAccess) {
-        var counts = readers[file] ?? ReaderCounts()
-        counts.all += growth
-        if access == .cached { counts.cached += growth }
-        readers[file] = counts.all > 0 ? counts : nil
+    /// Returns the time of the newest orphan.
+    @Query package distributed func lastOrphan() -> UInt64 { mounts.lastOrphan }
+
+    /// Returns those of some files that are orphans.
+    @Query package distributed func orphans(among ids: [UInt64]) -> [UInt64] {
+        ids.filter { inodes[$0]?.orphanedAt != nil }
+    }
+
+    /// Says that the calling mount has pinned all that it needs of the orphans up to a time. From a session's first such call on, the
+    /// tree keeps the later orphans for that mount.
+    package distributed func releaseOrphans(through time: UInt64) throws {
+        guard let session = context.client else { throw FileError(.invalid) }
+        mounts.release(through: time, by: session)
     }
 
     /// Creates a file and opens it. Unless `isExclusive`, a file that another mount has just created is opened instead.
@@ -461,7 +477,6 @@ package distributed actor FileTree: ClientAware, GaugeReporting, ChecksBeforeCha
         let ownerMayReadAndWrite = present.attributes.mode & ModeBits.ownerReadWrite == ModeBits.ownerReadWrite
         let isAllowed = new.user == Self.rootUser || (isOwner && ownerMayReadAndWrite)
         guard present.attributes.kind == .file, isAllowed else { throw FileError(.stale, location.path) }
-        try checkUncached(present, at: location)
         return open(present, as: handle, for: new.user, in: session, truncates: truncates)
     }
 
@@ -472,14 +487,15 @@ package distributed actor FileTree: ClientAware, GaugeReporting, ChecksBeforeCha
         return session
     }
 
-    private func open(_ inode: Inode, as handle: UInt64, for user: UInt32, in session: SessionKey, truncates: Bool)
+    private func open(_ inode: Inode, as handle: UInt64, for writer: UInt32?, in session: SessionKey, truncates: Bool)
         -> FileAttributes
     {
         var inode = inode
         if truncates { resize(&inode, to: 0) }
-        if truncates, user != Self.rootUser { inode.dropPrivileges() }
+        if truncates, writer != Self.rootUser { inode.dropPrivileges() }
         inode.openCount += 1
-        openFiles[handle] = OpenFile(file: inode.id, user: user, session: session)
+        if writer != nil { inode.writerCount += 1 }
+        openFiles[handle] = OpenFile(file: inode.id, writer: writer, session: session)
         save(inode)
         return inode.attributes
     }
@@ -488,18 +504,22 @@ package distributed actor FileTree: ClientAware, GaugeReporting, ChecksBeforeCha
     package distributed func close(_ handle: UInt64) {
         guard let open = openFiles.removeValue(forKey: handle) else { return }
         let file = open.file
-        if let access = open.reading { countReaders(-1, of: file, access) }
         if let held = locks[file] { setLocks(held.filter { $0.handle != handle }, of: file) }
-        change(file) { $0.openCount -= 1 }
+        change(file) { inode in
+            inode.openCount -= 1
+            if open.writer != nil { inode.writerCount -= 1 }
+        }
     }
 
     package func sessionEnded(_ session: SessionKey) {
         for (handle, open) in openFiles where open.session == session { close(handle) }
+        mounts.remove(session)
     }
 
     /// Takes or releases a lock. Returns false if another owner has a conflicting lock.
     package distributed func lock(_ request: FileLock) throws -> Bool {
-        let (file, held) = try locks(for: request)
+        guard let file = openFiles[request.handle]?.file else { throw FileError(.stale) }
+        let held = try locks(of: file, for: request)
         guard !held.contains(where: { $0.conflicts(with: request) }) else {
             setLocks(held.refusing(request), of: file)
             return false
@@ -511,14 +531,13 @@ package distributed actor FileTree: ClientAware, GaugeReporting, ChecksBeforeCha
     }
 
     /// Returns a lock that stands in the way of a request.
-    @Query package distributed func conflict(with request: FileLock) throws -> FileLock? {
-        try locks(for: request).held.first { $0.conflicts(with: request) }
+    @Query package distributed func conflict(with request: FileLock, on file: UInt64) throws -> FileLock? {
+        try locks(of: file, for: request).first { $0.conflicts(with: request) }
     }
 
-    private func locks(for request: FileLock) throws(FileError) -> (file: UInt64, held: [FileLock]) {
-        guard let file = openFiles[request.handle]?.file else { throw FileError(.stale) }
+    private func locks(of file: UInt64, for request: FileLock) throws(FileError) -> [FileLock] {
         guard 0 <= request.first, request.first <= request.last else { throw FileError(.invalid) }
-        return (file, locks[file] ?? [])
+        return locks[file] ?? []
     }
 
     private func setLocks(_ held: [FileLock], of file: UInt64) { locks[file] = held.isEmpty ? nil : held }
@@ -535,7 +554,10 @@ package distributed actor FileTree: ClientAware, GaugeReporting, ChecksBeforeCha
         guard bytes <= 0 || usedBytes + bytes <= capacity else { throw FileError(.full, location.path) }
         let orphanAllowance = max(capacity / 2, TreeLimits.orphanBytesMin)
         let limit = capacity + orphanAllowance
-        while usedBytes + orphanBytes + bytes > limit, let oldest = orphans.first { removeOrphan(oldest.key) }
+        while bytes > 0, usedBytes + orphanBytes + bytes > limit, let oldest = orphans.first?.key {
+            guard mounts.isReleased(oldest.first) else { throw FileError(.busy, location.path) }
+            removeOrphan(oldest)
+        }
     }
 
     /// Changes an inode, and returns its new attributes; nil if the inode does not exist.
@@ -564,7 +586,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting, ChecksBeforeCha
             usedBytes += inode.charge
             return
         }
-        let time = inode.orphanedAt ?? UInt64(clamping: context.now.nanoseconds)
+        let time = inode.orphanedAt ?? mounts.addOrphan(at: context.now)
         inode.orphanedAt = time
         inodes[inode.id] = inode
         orphans[NumberPair(time, inode.id)] = inode.charge
@@ -582,7 +604,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting, ChecksBeforeCha
     distributed func sweep() {
         let now = UInt64(clamping: context.now.nanoseconds)
         let oldest = orphans.prefix(TreeLimits.removalsMax).map(\.key)
-        let due = oldest.filter { $0.first + TreeLimits.orphanNanoseconds <= now }
+        let due = oldest.filter { $0.first + TreeLimits.orphanNanoseconds <= now && mounts.isReleased($0.first) }
         for key in due { removeOrphan(key) }
         isSweepDue = false
         guard !orphans.isEmpty else { return }

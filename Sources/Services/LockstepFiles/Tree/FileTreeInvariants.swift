@@ -119,6 +119,12 @@ struct FileTreeInvariants {
             openCounts[open.file, default: 0] += 1
             if inodes[open.file] == nil { violations.append("Handle \(handle) has lost its file.") }
         }
+        for (id, inode) in inodes {
+            let writerCount = openFiles.values.count { $0.file == id && $0.writer != nil }
+            if inode.writerCount != writerCount {
+                violations.append("File \(id) has \(writerCount) writers, and counts \(inode.writerCount).")
+            }
+        }
         for (id, inode) in inodes where inode.openCount != openCounts[id, default: 0] {
             violations.append("File \(id) has \(openCounts[id, default: 0]) handles, and counts \(inode.openCount).")
         }

@@ -10,7 +10,9 @@ struct Inode: Codable, Sendable {
     var parent: UInt64
     /// The number of handles with which the file is open.
     var openCount = 0
-    /// The time since which the file has had no name and has not been open, in nanoseconds; nil for all other files.
+    /// The number of those handles that may write.
+    var writerCount = 0
+    /// The time since which the file has had no name and has not been open, in nanoseconds; nil for all other files. No two files have the same time.
     var orphanedAt: UInt64?
 
     var id: UInt64 { attributes.id }

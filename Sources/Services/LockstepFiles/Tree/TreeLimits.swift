@@ -19,7 +19,7 @@ enum TreeLimits {
     static let locksMax = 1000
     /// The bytes that orphans may always take beyond the capacity, so that a small file system does not drop them at once.
     static let orphanBytesMin = 64 << 20
-    /// The time for which a file outlives its last name, because a mount may have looked it up and be about to open it.
+    /// The least time for which a file outlives its last name, because a mount may have looked it up and be about to open it.
     static let orphanNanoseconds: UInt64 = 2_000_000_000
 
     // MARK: - The work of one call, for which all other calls of the group wait
