@@ -264,7 +264,8 @@ let package = Package(
             name: "CCodecs", path: "Sources/Services/CCodecs",
             providers: [.apt(["liblz4-dev", "libsnappy-dev", "libzstd-dev", "zlib1g-dev"])]),
         .swift(
-            "Services/LockstepStore", ["CLockstepLua", "CLZF", "LockstepShards", "LockstepCrypto"],
+            "Services/LockstepStore",
+            ["CLockstepLua", "CLZF", "LockstepCrypto", "LockstepFabric", "LockstepLog", "LockstepShards", .deque],
             resources: ["prelude", "script", "library"].map { .embedInCode("Scripts/\($0).lua") }),
         .swift(
             "Services/LockstepStreams",

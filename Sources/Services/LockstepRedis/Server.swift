@@ -134,6 +134,9 @@ final class Server {
             try await Task.sleep(for: .milliseconds(20))
         }
         await namespace.waitForSlots()
+        if let directory = node.configuration.dataDirectory {
+            try await RestoredUsers.apply(in: directory, to: namespace) { [node] in !node.hasLeft }
+        }
         // Without the users every command is refused, so a short outage delays the port, as it would delay a command.
         let deadline = ContinuousClock.now + OutageWatch(node).timeout
         await settings.refresh()

@@ -29,8 +29,8 @@ struct InvariantTests {
 
     @Test("A key that outlives the last element of its list is noticed")
     func emptyContainer() {
-        #expect(violation(of: .list(["element"])) == nil)
-        #expect(violation(of: .list([]))?.contains("empty list") == true)
+        #expect(violation(of: .list(ListValue(["element"] as [ByteString]))) == nil)
+        #expect(violation(of: .list(ListValue([] as [ByteString])))?.contains("empty list") == true)
     }
 
     @Test("A pending entry that no consumer has is noticed")

@@ -118,7 +118,7 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
     @inlinable @discardableResult
     public mutating func removeValue(forKey key: Key) -> Value? { self[key].take() }
 
-    /// Removes all entries. A method of a sharded actor may do that only while ``LocalKeys/containsAll`` is true.
+    /// Removes all entries. A method of a sharded actor may do that only while it can use every key of its shard.
     public mutating func removeAll() {
         KeyScope.noteWriteOfAllKeys()
         if KeyScope.reachesAll, !keepsUndoLog { entries.removeAll() } else { removeAll { _ in true } }

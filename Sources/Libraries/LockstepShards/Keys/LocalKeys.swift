@@ -27,6 +27,14 @@ public struct LocalKeys {
         let rest = slot..<Slot.count
         return containsAll ? rest : rest.prefix(while: shard.isLocal)
     }
+
+    /// Runs `body` if the shard can use all keys of some slots, and has no entry outside them. `body` can then empty a ``KeyedMap`` in
+    /// one step. Returns false, and does nothing, for any other slots.
+    public func ifWholeShard(_ slots: RangeSet<Int>, _ body: () throws -> Void) throws -> Bool {
+        guard containsAll ? slots == RangeSet(Slot.all) : shard.hasOnly(slots) else { return false }
+        try shard.scope.widen(to: .all, body)
+        return true
+    }
 }
 
 /// The state that a call may read or change.

@@ -14,7 +14,7 @@ struct RecentWrites {
 
     private let id = randomNumber()
     private var writes = 0
-    /// The number of the last write of each key.
+    /// The number of the last write of each key. The first position of a slot stands for all keys of that slot.
     private var keys: [UInt64: Int] = [:]
 
     var isFull: Bool { writes >= Self.writesMax }
@@ -22,6 +22,7 @@ struct RecentWrites {
     mutating func note(_ key: UInt64) {
         writes += 1
         keys[key] = writes
+        keys[KeyPosition(firstIn: Slot.of(digest: key)).rawValue] = writes
     }
 
     func stamp(at version: UInt64) -> Stamp { Stamp(version: version, record: id, writes: writes) }

@@ -166,6 +166,12 @@ public final class Shard {
         return state.pointers.hasOneRun && state.holds.isEmpty && isLocal(0)
     }
 
+    /// Returns true if this shard has the present values of all keys in some slots, and no entry of another slot.
+    func hasOnly(_ slots: RangeSet<Int>) -> Bool {
+        guard let place, state.orders.isEmpty, state.leaving == nil, borrowed.isEmpty else { return false }
+        return slots == state.pointers.slots(of: place.index) && state.holds.keys.allSatisfy(isLocal)
+    }
+
     // MARK: - Calls
 
     /// Returns true if a method may run now. Otherwise the shard has answered the call, and may run the method later.

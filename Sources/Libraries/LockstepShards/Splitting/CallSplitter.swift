@@ -5,6 +5,8 @@
 @_spi(Services)
 public protocol CallSplitter: LocalKeysUser {
     /// Returns the parts of a call, in the slots of its named keys; nil if the call needs all its entries in one shard. Changes nothing.
+    ///
+    /// A part may use every key of its slot if the call names the first position of that slot.
     func split(_ call: inout Delivery) throws -> SplitCall?
 
     /// Returns the most bytes that a call may borrow if it is not split; nil for the usual limit. Reads only the call.

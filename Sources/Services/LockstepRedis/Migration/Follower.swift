@@ -5,6 +5,8 @@ import LockstepStore
 /// Applies the replication stream of one connection to a store.
 final class Follower {
     private typealias Step = ReplicationStream.Step
+    /// A step of the primary, and the commands that the store runs for it.
+    private typealias Work = (step: Step, commands: [[ByteString]])
 
     /// The position that the store has reached.
     private(set) var position: ReplicationStream.Position
@@ -38,39 +40,41 @@ final class Follower {
         while stream.receivedOffset < end {
             var steps = try await stream.read(link.input.read(atMost: end - stream.receivedOffset))[...]
             while !steps.isEmpty {
-                let count = countOfNextTransaction(in: steps)
-                try await apply(steps.prefix(count))
-                steps.removeFirst(count)
+                let transaction = try await nextTransaction(in: steps)
+                try await apply(transaction[...])
+                steps.removeFirst(transaction.count)
             }
             link.acknowledge(position.offset)
             progress.update("Following: offset \(position.offset), lag \(link.input.unreadBytes) bytes.")
         }
     }
 
-    /// Returns the number of the next steps that run together. A transaction of the primary stays whole if the store can run it whole.
-    private func countOfNextTransaction(in steps: ArraySlice<Step>) -> Int {
+    /// Returns the next steps that run together. A transaction of the primary stays whole if the store can run it whole.
+    private func nextTransaction(in steps: ArraySlice<Step>) async throws -> [Work] {
         let possible = steps.prefix { step in
             step.command.map { $0.name != "function" && !$0.flags.contains(.allKeys) } == true
         }
-        let last =
-            possible.prefix(while: joinsOthers).lastIndex { !$0.position.isInTransaction }
-            ?? possible.firstIndex { !$0.position.isInTransaction }
-        return last.map { steps[...$0].count } ?? max(1, possible.count)
+        let unchanged = (possible.isEmpty ? steps.prefix(1) : possible).map {
+            Work(step: $0, commands: $0.isIgnored ? [] : [$0.words])
+        }
+        var joined = unchanged
+        if hasSeveralShards {
+            let commands = possible.map { $0.isIgnored ? [] : $0.words }
+            joined = zip(possible, try await target.joinable(commands, in: position.database)).map {
+                Work(step: $0, commands: $1)
+            }
+        }
+        if let last = joined.lastIndex(where: { !$0.step.position.isInTransaction }) { return Array(joined[...last]) }
+        guard let end = unchanged.firstIndex(where: { !$0.step.position.isInTransaction }) else { return unchanged }
+        return Array(unchanged[...end])
     }
 
-    /// Returns false for a command that would make its transaction copy values between shards.
-    private func joinsOthers(_ step: Step) -> Bool {
-        guard let command = step.command else { return false }
-        return step.isIgnored || !hasSeveralShards
-            || command.usesOnlyItsEntries && Set(command.positions(in: step.words).map(\.slot)).count <= 1
-    }
-
-    private func apply(_ steps: ArraySlice<Step>) async throws {
-        let next = steps[steps.endIndex - 1].position
+    private func apply(_ steps: ArraySlice<Work>) async throws {
+        let next = steps[steps.endIndex - 1].step.position
         do {
             var commands: [[ByteString]] = []
-            for step in steps where !step.isIgnored {
-                if try await !applyOutsideTransaction(step) { commands.append(step.words) }
+            for work in steps where !work.step.isIgnored {
+                if try await !applyOutsideTransaction(work.step) { commands += work.commands }
             }
             try await target.apply(commands, in: position.database, from: position.text, to: next.text)
             position = next

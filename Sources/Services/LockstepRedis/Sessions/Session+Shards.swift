@@ -8,6 +8,8 @@ import NIOCore
 extension Session {
     /// The number of times that a request is sent again with the receivers of just the channels that its scripts have used.
     private static let missesOfReceiversMax = 2
+    /// The most bytes of a command that holds all slots. A snapshot that is taken meanwhile has the command once for each slot.
+    private static let allSlotsCommandBytesMax = 1024
 
     func request(_ commands: [[ByteString]]) -> Request {
         let bytesMax = server.replyMemory.remoteBytesMax(fromEachOf: 1)
@@ -23,7 +25,8 @@ extension Session {
 
     func runInShards(_ command: Command, _ words: [ByteString]) async throws {
         if let kind = command.awaits { return try await runBlocking(command, words, awaiting: kind) }
-        if command.flags.contains(.allKeys) { return merge(try await runOnAllSlots(command, words)) }
+        if command.flags.contains(.samples) { return try await sampleAllShards(words) }
+        if command.holdsAllSlots { return try await runInAllSlots(command, words) }
         if command.name == "script", words[1].uppercased == "FLUSH" {
             for shard in try await (0..<server.dispatcher.runner.shardCount).dropFirst() {
                 _ = try await perform(request([words]), by: .shard(shard), asUpdate: true)
@@ -206,6 +209,7 @@ extension Session {
 
     func positions(of request: Request) -> [KeyPosition] {
         if let slot = request.slot { return [KeyPosition(firstIn: slot)] }
+        if request.commandForAllSlots != nil { return KeyPosition.ofAllSlots }
         // A malformed command gets its error when it runs.
         return request.commands.flatMap { (try? table.command(of: $0))?.positions(in: $0) ?? [] }
             + (request.watched ?? []).map(\.key.keyPosition)
@@ -236,37 +240,30 @@ extension Session {
 
     // MARK: - Commands for all keys
 
-    /// Runs a command in each shard, from the first slot to the last, and returns the replies. A slot that moves is covered once.
-    private func runOnAllSlots(_ command: Command, _ words: [ByteString]) async throws -> [ByteString] {
-        var replies = [ByteString]()
+    /// Runs a command that sees all keys at one moment.
+    private func runInAllSlots(_ command: Command, _ words: [ByteString]) async throws {
+        if server.dispatcher.hasSeveralShards, words.byteCount > Self.allSlotsCommandBytesMax {
+            throw CommandError(
+                "With several shards, a command for all keys may have at most \(Self.allSlotsCommandBytesMax) bytes. Use SCAN."
+            )
+        }
+        let route = server.dispatcher.route(for: KeyPosition.ofAllSlots)
+        reply.bytes += try await perform(request([words]), by: route, asUpdate: command.flags.contains(.write)).replies
+    }
+
+    /// Runs `RANDOMKEY` in one shard after the other, and writes one of the keys.
+    private func sampleAllShards(_ words: [ByteString]) async throws {
+        var replies: [ByteString] = []
         var request = request([words])
         request.slot = 0
         while request.slot != nil {
             let route = server.dispatcher.route(for: positions(of: request))
-            let writes = command.flags.contains(.write)
-            do {
-                let response = try await perform(request, by: route, asUpdate: writes)
-                replies.append(ByteString(response.replies))
-                request.slot = response.nextSlot
-            } catch let error as LockstepError where writes && !replies.isEmpty {
-                throw CommandError(
-                    code: "UNKNOWN", "The command has run for only some of the keys. Send it again. \(error.message)")
-            }
+            let response = try await perform(request, by: route, asUpdate: false)
+            replies.append(ByteString(response.replies))
+            request.slot = response.nextSlot
         }
-        return replies
-    }
-
-    /// Writes one reply for the replies of all shards: the sum of numbers, the elements of arrays, or any one string.
-    private func merge(_ replies: [ByteString]) {
-        if let only = replies.count == 1 ? replies[0] : replies.first(where: \.isError) { return reply.append(only) }
-        let sum = replies.reduce(0) { $0 + $1.number }
-        switch replies[0].first {
-        case UInt8(ascii: ":"): reply.integer(sum)
-        case UInt8(ascii: "*"):
-            reply.array(sum)
-            for part in replies { reply.append(part.afterFirstLine) }
-        default: reply.append(replies.filter { !$0.afterFirstLine.isEmpty }.randomElement() ?? replies[0])
-        }
+        let keys = replies.filter { !$0.afterFirstLine.isEmpty }
+        reply.append(replies.first(where: \.isError) ?? keys.randomElement() ?? replies[0])
     }
 
     // MARK: - Blocking

@@ -17,6 +17,8 @@ package final class Command: Sendable {
         static let linear = Flags(rawValue: 1 << 2)
         /// The command concerns all keys of a database.
         package static let allKeys = Flags(rawValue: 1 << 3)
+        /// The command for all keys only takes samples. So it visits one shard after the other, and holds no slot.
+        package static let samples: Flags = [allKeys, Flags(rawValue: 1 << 9)]
         package static let noScript = Flags(rawValue: 1 << 4)
         /// The node of the client answers the command. A shard runs the command only for a script or a transaction.
         package static let atNode = Flags(rawValue: 1 << 5)
@@ -91,6 +93,9 @@ package final class Command: Sendable {
     /// True for `EVAL`, `FCALL` and their relatives.
     package var runsScript: Bool { flags.includeScripts }
 
+    /// True if the command sees all slots at one moment.
+    package var holdsAllSlots: Bool { flags.contains(.allKeys) && !flags.contains(.samples) }
+
     /// True if the command uses no state but that of ``keys(in:)``.
     var declaresAllKeys: Bool { !flags.contains(.allKeys) && !flags.contains(.undeclaredKeys) }
 
@@ -160,6 +165,11 @@ package final class Command: Sendable {
         // A malformed command gets its error when it runs.
         return [KeyPosition(rawValue: (try? ScanCursor.digest(of: arguments[1])) ?? 0)]
     }
+}
+
+extension KeyPosition {
+    /// The first position of each slot. A call that names them all can use every key.
+    package static let ofAllSlots = (0..<slotCount).map(KeyPosition.init(firstIn:))
 }
 
 /// Finds commands by their names, in any case.

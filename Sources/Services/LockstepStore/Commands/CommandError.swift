@@ -45,6 +45,9 @@ package struct CommandError: Error, Equatable, CustomStringConvertible {
         "The reply would exceed \(Reply.bytesMax >> 20) MiB. The command has run; ask for the data in parts.")
     static let replyTooLongToRun = limit(
         "The reply would exceed \(Reply.bytesMax >> 20) MiB, so nothing was changed. Ask for the data in parts.")
+    static let lostPage = limit(
+        "The value has lost some of its elements in a repair of the shards. Delete its key, or restore it from a backup."
+    )
     static let tooMuchWork = limit(
         "The command, or its transaction, would take about a minute or longer, so the command has not run. Split the work."
     )

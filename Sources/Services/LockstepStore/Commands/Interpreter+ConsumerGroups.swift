@@ -124,7 +124,13 @@ extension Interpreter {
         guard let (name, consumer) = read.reader else { throw CommandError.syntax }
         let missing = { CommandError.noGroup(name, orKey: $0, suffix: " in XREADGROUP with GROUP option") }
         let starts = try zip(read.keys, read.ids).map { key, text -> StreamID? in
-            guard try keys.container(key, Stream.self)?.groups[name] != nil else { throw missing(key) }
+            guard let stream = try keys.container(key, Stream.self), let group = stream.groups[name] else {
+                throw missing(key)
+            }
+            if text == ">", stream.entries.hasPages {
+                let unread = stream.entries.indices[stream.entries.index(above: group.lastID)...]
+                try stream.entries.checkFitsReply(unread.prefix(read.count))
+            }
             guard text != "$", text != "+" else {
                 throw CommandError(
                     "The \(text) ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The \(text) ID would just return an empty result set."

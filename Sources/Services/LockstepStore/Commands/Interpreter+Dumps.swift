@@ -20,7 +20,9 @@ extension Command {
 
 extension Interpreter {
     fileprivate func dump() throws {
-        reply.string(try keys.entry(arguments.next()).map { try DumpWriter.payload(of: $0.value) })
+        let value = try keys.entry(arguments.next())?.value
+        try value?.checkFitsReply()
+        reply.string(try value.map { try DumpWriter.payload(of: $0) })
     }
 
     fileprivate func restore() throws {
@@ -47,9 +49,9 @@ extension Interpreter {
         }
         // Only a caller other than a server can send bytes that do not decode.
         switch try? WireReader.value(in: payload.bytes) as DumpPayload.Decoded {
-        case .value(let value): try keys.set(key, to: value, deadline: time == 0 ? nil : deadline)
+        case .value(let value) where value.isWhole: try keys.set(key, to: value, deadline: time == 0 ? nil : deadline)
         case .error(let text): throw CommandError(text: text)
-        case nil: throw CommandError.syntax
+        case .value, nil: throw CommandError.syntax
         }
         reply.ok()
     }

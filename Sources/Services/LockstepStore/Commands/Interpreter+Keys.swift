@@ -29,14 +29,12 @@ extension Command {
         Command("sort_ro", -2, [.linear, .undeclaredKeys]) { try $0.sort(mayStore: false) },
         Command("scan", -2, .undeclaredKeys, keys: .none) { try $0.scanKeys() },
         Command("keys", 2, .allKeys, keys: .none) { try $0.listKeys() },
-        Command("randomkey", 1, .allKeys, keys: .none) { try $0.randomKey() },
-        Command("dbsize", 1, .allKeys, keys: .none) {
-            try $0.reply.integer($0.keys.indices(in: $0.coveredSlots()).count)
-        },
+        Command("randomkey", 1, .samples, keys: .none) { try $0.randomKey() },
+        Command("dbsize", 1, .allKeys, keys: .none) { try $0.countAllKeys() },
         Command("flushdb", -1, [.write, .allKeys], keys: .none) { try $0.flush([$0.keys.database]) },
         Command("flushall", -1, [.write, .allKeys], keys: .none) { try $0.flush(Array(0..<Key.databaseCount)) },
         Command("swapdb", 3, [.write, .undeclaredKeys], keys: .none) { try $0.swapDatabases() },
-        Command("info", -1, [.allKeys, .atNode, .noScript], keys: .none) { try $0.describeDatabases() },
+        Command("info", -1, [.samples, .atNode, .noScript], keys: .none) { try $0.describeDatabases() },
     ]
 }
 
@@ -137,7 +135,10 @@ extension Interpreter {
         guard var entry = try keys.entry(source) else { return reply.flag(false) }
         // Copies that shared their memory would pass the memory limit, and would not fit into the node after a restart.
         let bytes = try WireWriter.bytes(of: entry.value)
+        let pages = entry.value.pageSource
+        pages?.isCopied = true
         entry.value = try WireReader.value(in: bytes)
+        entry.value.pageSource = pages
         keys.work += bytes.count + (entry.value.kind == .string ? 0 : 100 * entry.value.count)
         reply.flag(try copy(entry, to: destination, in: database, replacing: replacing))
     }
@@ -201,7 +202,7 @@ extension Interpreter {
 
     fileprivate func scanKeys() throws {
         let options = try ScanOptions(&arguments, extra: "TYPE")
-        if isNested { _ = try coveredSlots() }
+        if isNested { try checkHasAllKeys() }
         var found: [ByteString] = []
         let next = keys.scan(from: KeyPosition(rawValue: options.start), local, while: { $0 < options.count }) {
             name, entry in
@@ -238,12 +239,18 @@ extension Interpreter {
 
     fileprivate func listKeys() throws {
         let pattern = Glob(try arguments.next())
-        let entries = keys.entries(at: keys.indices(in: try coveredSlots()))
-        reply.strings(entries.compactMap { keys.isLive($0.value) && pattern.matches($0.key) ? $0.key : nil })
+        let entries = try heldSlots().ranges.lazy.map(keys.indices(in:)).flatMap(keys.entries(at:))
+        var names: [ByteString] = []
+        for (name, entry) in entries where keys.isLive(entry) && pattern.matches(name) { names.append(name) }
+        reply.strings(names)
+    }
+
+    fileprivate func countAllKeys() throws {
+        reply.integer(try heldSlots().ranges.reduce(0) { $0 + keys.indices(in: $1).count })
     }
 
     fileprivate func randomKey() throws {
-        let slots = try coveredSlots()
+        let slots = try sampledSlots()
         let indices = keys.indices(in: slots)
         guard !indices.isEmpty else { return reply.null() }
         let index = indices.lowerBound.advanced(by: randomNumber(below: indices.count))
@@ -266,17 +273,16 @@ extension Interpreter {
     fileprivate func flush(_ databases: [Int]) throws {
         if !arguments.isEmpty { _ = try arguments.choice("SYNC", "ASYNC") }
         try arguments.finish()
-        // With several shards the keys are removed one by one, so some thousand are enough for one update.
-        let count = local.containsAll ? 0 : databases.reduce(0) { $0 + keys.state.databases[$1].count }
-        let slots = try coveredSlots(atMost: max(1, KeyPosition.slotCount / (1 + count / 1000)))
-        try keys.removeAll(of: databases, in: slots)
+        let slots = try heldSlots()
+        // The reply does not depend on the keys, so a rehearsal need not remove them.
+        if splitSlots == nil || isCommitting { try keys.removeAll(of: databases, in: slots, local) }
         reply.ok()
     }
 
     /// Replies with three numbers for each database: its keys, its keys that expire, and the sum of their milliseconds to live. The
     /// last two are estimated from up to 256 keys. The node makes a section of `INFO` from them.
     fileprivate func describeDatabases() throws {
-        let slots = try coveredSlots()
+        let slots = try sampledSlots()
         let numbers = (0..<Key.databaseCount).flatMap { database in
             keys.inDatabase(database) {
                 let entries = keys.indices(in: slots)

@@ -32,10 +32,11 @@ extension Command.Keys {
 }
 
 extension ListValue {
-    fileprivate mutating func push(_ element: ByteString, atHead: Bool) { atHead ? prepend(element) : append(element) }
-
-    fileprivate mutating func pop(_ count: Int, atHead: Bool) -> [ByteString] {
-        (0..<Swift.min(count, self.count)).compactMap { _ in atHead ? popFirst() : popLast() }
+    /// Removes up to `count` elements from one end. Throws, and removes none, if they could not be a reply.
+    fileprivate mutating func pop(_ count: Int, atHead: Bool) throws(CommandError) -> [ByteString] {
+        let count = Swift.min(count, self.count)
+        try checkFitsReply(atHead ? 0..<count : self.count - count..<self.count)
+        return (0..<count).compactMap { _ in pop(atHead: atHead) }
     }
 
     /// Returns the index that a number stands for, where -1 is the last; nil if the list is too short.
@@ -52,9 +53,10 @@ extension Interpreter {
         -> [Int]
     {
         var found: [Int] = []
-        for offset in 0..<min(list.count, length) {
+        let count = list.count
+        for offset in 0..<min(count, length) {
             guard found.count < limit else { break }
-            let index = fromHead ? offset : list.count - 1 - offset
+            let index = fromHead ? offset : count - 1 - offset
             if list[index] == element { found.append(index) }
             keys.work += 16
         }
@@ -75,8 +77,8 @@ extension Interpreter {
         let key = try arguments.next()
         let count = arguments.isEmpty ? nil : try arguments.integer(atLeast: 0, or: .notPositive)
         try keys.change(key, ListValue.self) { list in
-            guard let count else { return reply.string(list.pop(1, atHead: atHead).first) }
-            if list.isEmpty { reply.nullArray() } else { reply.strings(list.pop(count, atHead: atHead)) }
+            guard let count else { return reply.string(list.pop(atHead: atHead)) }
+            if list.isEmpty { reply.nullArray() } else { reply.strings(try list.pop(count, atHead: atHead)) }
         }
     }
 
@@ -84,7 +86,7 @@ extension Interpreter {
         let names = try arguments.next(arguments.count - 1)
         let timeout = try arguments.timeout()
         guard let key = try firstPresent(names, ListValue.self) else { return try block(on: names, for: timeout) }
-        reply.strings(try [key] + keys.change(key, ListValue.self) { $0.pop(1, atHead: atHead) })
+        reply.strings(try [key] + keys.change(key, ListValue.self) { try $0.pop(1, atHead: atHead) })
     }
 
     /// Runs `LMPOP`, `ZMPOP` or their blocking forms.
@@ -93,7 +95,8 @@ extension Interpreter {
     ///   - ends: The options that name the first and the last end.
     ///   - pop: Removes up to `count` elements from an end, and writes them as one reply.
     func popFromFirst<Contents: Container>(
-        blocks: Bool, ends: (ByteString, ByteString), _ pop: (inout Contents, _ count: Int, _ isFirstEnd: Bool) -> Void
+        blocks: Bool, ends: (ByteString, ByteString),
+        _ pop: (inout Contents, _ count: Int, _ isFirstEnd: Bool) throws -> Void
     ) throws {
         var timeoutArgument = arguments
         if blocks { _ = try arguments.next() }
@@ -110,12 +113,12 @@ extension Interpreter {
         }
         reply.array(2)
         reply.string(key)
-        try keys.change(key) { pop(&$0, count, isFirstEnd) }
+        try keys.change(key) { try pop(&$0, count, isFirstEnd) }
     }
 
     fileprivate func popFromLists(blocks: Bool) throws {
         try popFromFirst(blocks: blocks, ends: ("LEFT", "RIGHT")) { (list: inout ListValue, count, atHead) in
-            reply.strings(list.pop(count, atHead: atHead))
+            reply.strings(try list.pop(count, atHead: atHead))
         }
     }
 
@@ -132,7 +135,7 @@ extension Interpreter {
         // The push comes first, so that a list of one element that is rotated keeps its key and its deadline.
         let element = try keys.container(source, ListValue.self).flatMap { fromHead ? $0.first : $0.last } ?? ""
         try keys.change(destination, ListValue.self) { $0.push(element, atHead: toHead) }
-        try keys.change(source, ListValue.self) { $0.pop(1, atHead: fromHead) }
+        try keys.change(source, ListValue.self) { $0.pop(atHead: fromHead) }
         reply.string(element)
     }
 
@@ -183,7 +186,10 @@ extension Interpreter {
         try keys.change(arguments.next(), ListValue.self) { list in
             guard !list.isEmpty else { throw CommandError.noSuchKey }
             guard let index = list.index(for: try arguments.integer()) else { throw CommandError("index out of range") }
-            list[index] = try arguments.next()
+            let element = try arguments.next()
+            list.rewrite(index..<index + 1) { elements, part in
+                element.count - exchange(&elements[part.lowerBound], with: element).count
+            }
         }
         keys.ensureEvent(of: arguments.all[1])
         reply.ok()
@@ -198,7 +204,10 @@ extension Interpreter {
             guard let index = find(pivot, in: list, fromHead: true, limit: 1).first else {
                 return reply.integer(list.isEmpty ? 0 : -1)
             }
-            list.insert(element, at: isBefore ? index : index + 1)
+            list.rewrite(index..<index + 1) { elements, part in
+                elements.insert(element, at: isBefore ? part.lowerBound : part.upperBound)
+                return element.count
+            }
             reply.integer(list.count)
         }
     }
@@ -210,7 +219,12 @@ extension Interpreter {
         try keys.change(key, ListValue.self) { list in
             let found = find(element, in: list, fromHead: count >= 0, limit: count == 0 ? .max : abs(count))
             if let first = found.min(), let last = found.max() {
-                list.replaceSubrange(first..<last + 1, with: Array(list[first...last]).filter { $0 != element })
+                list.rewrite(first..<last + 1) { elements, part in
+                    let kept = Array(elements[part]).filter { $0 != element }
+                    guard kept.count < part.count else { return nil }
+                    elements.replaceSubrange(part, with: kept)
+                    return (kept.count - part.count) * element.count
+                }
             }
             reply.integer(found.count)
         }
@@ -222,9 +236,8 @@ extension Interpreter {
         let last = try arguments.integer()
         try keys.change(key, ListValue.self) { list in
             let kept = Range(first, through: last, of: list.count)
-            guard kept.count > list.count / 2 else { return list = ListValue(list[kept]) }
-            _ = list.pop(list.count - kept.upperBound, atHead: false)
-            _ = list.pop(kept.lowerBound, atHead: true)
+            list.drop(list.count - kept.upperBound, atHead: false)
+            list.drop(kept.lowerBound, atHead: true)
         }
         keys.ensureEvent(of: key)
         reply.ok()

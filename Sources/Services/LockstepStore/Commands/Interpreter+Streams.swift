@@ -97,7 +97,7 @@ private struct Trimming {
             if limit != 0 { count = min(count, limit ?? Self.defaultLimit) }
             if count < stream.entries.count { count -= count % Self.block }
         }
-        for _ in 0..<count { stream.entries.removeValue(forKey: stream.firstID) }
+        stream.entries.drop(count, atHead: true)
         return count
     }
 }
@@ -218,7 +218,7 @@ extension Interpreter {
                 throw CommandError("The ID specified in XADD is equal or smaller than the target stream top item")
             }
             stream.addedCount += 1
-            stream.entries[id] = fields
+            stream.entries.push((id, fields), atHead: false)
             stream.lastID = id
             if let (producer, token) = identity {
                 stream.receipts[producer] =
@@ -249,7 +249,7 @@ extension Interpreter {
         guard try keys.container(key, Stream.self) != nil else { return reply.integer(0) }
         let ids = try arguments.rest().map { try StreamID($0) }
         try keys.change(key, Stream.self) { stream in
-            let deleted = ids.filter { stream.entries.removeValue(forKey: $0) != nil }
+            let deleted = ids.filter { stream.entries.remove($0) }
             stream.greatestDeletedID = deleted.reduce(stream.greatestDeletedID, max)
             reply.integer(deleted.count)
         }
@@ -330,8 +330,9 @@ extension Interpreter {
                 default: try StreamID(text)
                 }
             resolved.append(last.text)
-            let entries = stream.entries[stream.entries.index(above: last)...]
-            if !entries.isEmpty { found.append((key, entries.prefix(min(read.count, entries.count)).map { ($0, $1) })) }
+            let entries = stream.entries[stream.entries.index(above: last)...].prefix(read.count)
+            try stream.entries.checkFitsReply(entries.startIndex..<entries.endIndex)
+            if !entries.isEmpty { found.append((key, entries.map { ($0, $1) })) }
         }
         guard found.isEmpty else { return reply(streams: found) }
         guard read.blocks else { return reply.nullArray() }

@@ -32,7 +32,7 @@ final class Interpreter {
     @exclusivity(unchecked) var table = Interpreter.table
     @exclusivity(unchecked) var random = UpdateContext.Random(seed: 0)
     /// Nil only between two calls.
-    @exclusivity(unchecked) private(set) var local: LocalKeys!
+    @exclusivity(unchecked) var local: LocalKeys!
     /// True if the call has the present state of all keys and scripts, so that no command needs a check.
     @exclusivity(unchecked) private var hasEverything = false
     @exclusivity(unchecked) private(set) var isAtMemoryLimit = false
@@ -41,6 +41,8 @@ final class Interpreter {
     @exclusivity(unchecked) var isInScript = false
     /// True while the parts of a split request run for good, and so must not be refused.
     @exclusivity(unchecked) var isCommitting = false
+    /// The slots for which a split command for all keys runs; nil for any other command.
+    @exclusivity(unchecked) var splitSlots: RangeSet<Int>?
     /// The ``Request/readBytesMax`` of the running commands.
     @exclusivity(unchecked) var readBytesMax: Int?
     /// The channels on which the scripts of the running request have published, and which ``Request/receivers`` lacks.
@@ -228,7 +230,9 @@ final class Interpreter {
         guard !hasEverything, let command = command(of: words) else { return }
         guard command.positions(in: words).allSatisfy(local.contains) else { throw .elsewhere }
         if request.watched == nil, command.flags.contains(.allKeys), !local.containsAll {
-            guard let slot = request.slot, !slots(from: slot).isEmpty else { throw .elsewhere }
+            guard command.flags.contains(.samples), let slot = request.slot, !slots(from: slot).isEmpty else {
+                throw .elsewhere
+            }
         }
         if local.shardIndex != 0, request.scripts == nil, command.name.hasPrefix("evalsha"), script(words[1]) == nil {
             let named = request.commands.filter { self.command(of: $0)?.name.hasPrefix("evalsha") == true }
@@ -270,11 +274,16 @@ final class Interpreter {
             arguments = Arguments(words)
             defer { if keys.isNotifying { keys.notifyChanges(by: command.name, words) } }
             try runWithinMemory(command)
+            if exchange(&keys.lacksPage, with: false) {
+                throw keys.fetched == nil ? CommandError.lostPage : Keyspace.NeedsUpdate()
+            }
             // A script pays for the replies of its commands as it reads them.
             if !isInScript { keys.work += reply.isTruncated ? Reply.bytesMax : reply.bytes.count - start }
             if reply.isTruncated { throw CommandError.replyTooLong }
         } catch {
             reply.truncate(to: start)
+            // The error of a reader without pages may come from their stand-ins.
+            if exchange(&keys.lacksPage, with: false), keys.fetched != nil { throw Keyspace.NeedsUpdate() }
             guard let error = error as? CommandError else { throw error }
             if request.importer != nil, isNested {
                 throw LimitReached(
@@ -348,12 +357,22 @@ final class Interpreter {
         (0..<KeyPosition.slotCount).contains(slot) ? local.slots(from: slot) : 0..<0
     }
 
-    /// Returns the slots that a command for all keys covers in this shard.
-    func coveredSlots(atMost count: Int = .max) throws(CommandError) -> Range<Int> {
-        guard local.containsAll || !isNested else {
-            throw .limit("A transaction or a script cannot use all keys of a store that has several shards.")
-        }
-        let slots = slots(from: request.slot ?? 0).prefix(count)
+    /// Throws in a transaction or a script, unless this shard has all keys.
+    func checkHasAllKeys() throws(CommandError) {
+        guard isNested, !local.containsAll else { return }
+        throw .limit("A transaction or a script cannot use all keys of a store that has several shards.")
+    }
+
+    /// Returns the slots in which a command for all keys runs in this shard.
+    func heldSlots() throws(CommandError) -> RangeSet<Int> {
+        try checkHasAllKeys()
+        return splitSlots ?? RangeSet(0..<KeyPosition.slotCount)
+    }
+
+    /// Returns the slots from which a command takes its samples in this shard, and tells the node where to go on.
+    func sampledSlots() throws(CommandError) -> Range<Int> {
+        try checkHasAllKeys()
+        let slots = slots(from: request.slot ?? 0)
         response.nextSlot = slots.upperBound < KeyPosition.slotCount ? slots.upperBound : nil
         return slots
     }

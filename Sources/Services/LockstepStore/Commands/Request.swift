@@ -10,7 +10,7 @@ package struct Request: Codable, Sendable {
     package var watched: [WatchedKey]?
     /// True if the command has blocked before. A key of the wrong type is then no error, but lets the command block again.
     package var hasBlocked: Bool?
-    /// The slot at which a command for all keys begins or goes on; nil if the command needs a shard that has all slots.
+    /// The slot at which a command that takes samples begins or goes on.
     package var slot: Int?
     /// The sources of scripts that the shard takes into its cache first.
     package var scripts: [ByteString]?
@@ -39,6 +39,15 @@ package struct Request: Codable, Sendable {
 
     package init(endingWatchesOf keys: [ByteString], in database: Int) {
         self.init([["lockstep.unwatch"] + keys], database: database)
+    }
+
+    /// The words of the request's only command, if that command holds all slots; otherwise nil.
+    package var commandForAllSlots: [ByteString]? {
+        var table = Interpreter.table
+        var rest = commands.makeIterator()
+        guard watched == nil, let words = rest.next(), rest.next() == nil else { return nil }
+        // A malformed command gets its error when it runs.
+        return (try? table.command(of: words))?.holdsAllSlots == true ? words : nil
     }
 
     /// Sets ``readBytesMax``. A limit without an effect is left out, because the log would keep it.
@@ -158,7 +167,7 @@ package struct Response: Codable, Sendable {
     package var ends: [Int]?
     /// The keys of `WATCH`.
     package var watched: [WatchedKey]?
-    /// The slot at which a command for all keys goes on; nil after the last slot.
+    /// The slot at which a command that takes samples goes on; nil after the last slot.
     package var nextSlot: Int?
     /// The notices that the node has to pass to all nodes.
     package var notices: [Notice]?

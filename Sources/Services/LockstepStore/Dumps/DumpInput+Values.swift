@@ -62,7 +62,7 @@ extension DumpInput {
         var list = ListValue()
         for _ in 0..<(try count()) {
             for element in try count() == containerPlain ? [string()] : Listpack.elements(in: &self) {
-                list.append(element)
+                list.push(element, atHead: false)
             }
         }
         return list
@@ -151,7 +151,10 @@ extension DumpInput {
             // The entry ends with the number of its elements.
             _ = try next()
             try charge(fields.reduce(0) { $0 + $1.count })
-            if flags & RDB.itemDeleted == 0 { stream.entries[id] = fields }
+            if flags & RDB.itemDeleted == 0 {
+                guard stream.entries[id] == nil else { throw DumpError.damaged("stream") }
+                stream.entries.push((id, fields), atHead: false)
+            }
         }
     }
 

@@ -15,10 +15,15 @@ extension Keyspace {
     /// Only tests call this, because it visits every element. A released shard that trapped here would end all of its
     /// replicas at once.
     func checkInvariants(ofKeysWhere isLocal: (KeyPosition) -> Bool) throws(InvariantViolation) {
+        var pageCount = 0
         for (database, entries) in state.databases.enumerated() {
             for (name, entry) in entries where isLocal(name.keyPosition) {
                 try check(entry, of: Key(name, in: database))
+                pageCount += entry.value.pages.count
             }
+        }
+        if case let pages = state.pages.filter({ isLocal($0.key.keyPosition) }), pages.count != pageCount {
+            throw InvariantViolation(Key(pages.first?.key.name ?? "", in: 0), "or another key has left a page behind")
         }
         for (key, mark) in state.marks where isLocal(key.keyPosition) {
             guard mark.awaitedUntil <= mark.deadline else {
@@ -43,6 +48,10 @@ extension Keyspace {
         if let due = entry.due, !isScheduled(key, by: due) {
             throw InvariantViolation(key, "expires, and no sweep would remove it in time")
         }
+        let pages = entry.value.pages
+        guard entry.value.pageSource == nil, zip(pages, pages.dropFirst()).allSatisfy({ $0.end == $1.start }),
+            pages.allSatisfy({ state.pages[PageKey(name: key.name, number: $0.number)] != nil })
+        else { throw InvariantViolation(key, "has pages that are missing, or do not follow each other") }
         if let problem = entry.value.inconsistency { throw InvariantViolation(key, problem) }
     }
 

@@ -6,6 +6,7 @@ final class Keyspace {
     /// The replicated state, which the shard lends to this type for the duration of a call.
     struct State {
         var databases = Array(repeating: KeyedMap<ByteString, Entry>(), count: Key.databaseCount)
+        var pages = KeyedMap<PageKey, ValuePage>()
         var marks = KeyedMap<Key, Mark>()
         /// The former states of each key, oldest first.
         var history = KeyedMap<Key, ReplicatedArray<Revision>>()
@@ -64,6 +65,8 @@ final class Keyspace {
     @exclusivity(unchecked) var work = 0
     /// The first time, in milliseconds, at which anything expires that ``entry(_:)`` has returned. Only a rehearsal resets and reads it.
     @exclusivity(unchecked) var firstDue = Int.max
+    /// True if the running command has read a page that is not there. A ``LocalReader`` has no pages, and a repair may have lost some.
+    @exclusivity(unchecked) var lacksPage = false
     /// True if ``now`` was read. Only a rehearsal resets and reads it.
     @exclusivity(unchecked) var wasTimeRead = false
 
@@ -129,7 +132,15 @@ final class Keyspace {
 
     /// Returns the entry of a key, even if it has expired.
     func stored(_ key: ByteString) throws -> Entry? {
-        if let fetched { try fetched.entry(key) } else { state.databases[database][key] }
+        var entry = if let fetched { try fetched.entry(key) } else { state.databases[database][key] }
+        if entry?.value.hasPages == true { entry?.value.pageSource = source(of: key) }
+        return entry
+    }
+
+    private func source(of key: ByteString) -> PageSource { PageSource(of: Key(key, in: database), in: self) }
+
+    private func removePages(of value: Value, named key: ByteString) {
+        value.pages.forEach(source(of: key).remove)
     }
 
     func string(_ key: ByteString) throws -> StringValue? {
@@ -198,12 +209,14 @@ final class Keyspace {
         func change(_ entry: inout Entry?) throws -> Result {
             // The entry must not keep a reference meanwhile, or the change would copy the container.
             var contents = entry.take().flatMap { Contents($0.value) } ?? Contents()
+            contents.attach { source(of: key) }
             let digest = contents.digest
             defer {
                 let isRemoved = former != nil && contents.isEmpty
                 if contents.digest != digest || isRemoved {
                     version = nextVersion(after: former)
                 }
+                contents.settle { source(of: key) }
                 if !contents.isEmpty, let version = version ?? former?.version {
                     entry = Entry(
                         value: contents.value, version: version, deadline: former?.deadline ?? Entry.noDeadline)
@@ -215,6 +228,13 @@ final class Keyspace {
     }
 
     private func store(_ new: Entry?, for key: ByteString, as removal: KeyChange.Kind = .removed) {
+        var new = new
+        var keepsPages = false
+        if let kind = new?.value.kind, kind == .list || kind == .stream {
+            // A value that has come from this key keeps its pages.
+            keepsPages = new?.value.pageSource?.key == Key(key, in: database)
+            new?.value.settle(under: Key(key, in: database), in: self)
+        }
         var former: Revision?
         // The version stays 0 if an absent key is removed, which is no change.
         var version: Int64 = 0
@@ -222,6 +242,7 @@ final class Keyspace {
         func replace(_ entry: inout Entry?) {
             // Hashing or freeing the former string takes time too.
             if case .string(let bytes) = entry?.value { work += bytes.count / 8 }
+            if !keepsPages, let value = entry?.value, value.hasPages { removePages(of: value, named: key) }
             former = entry.map(Revision.init)
             mayExpire = entry?.due != nil || new?.due != nil
             version = nextVersion(after: former)
@@ -234,7 +255,7 @@ final class Keyspace {
     }
 
     /// Returns a version that is later than the time of the call. A key may come from a shard whose clock is ahead.
-    private func nextVersion(after former: Revision?) -> Int64 {
+    func nextVersion(after former: Revision?) -> Int64 {
         state.lastVersion = max(state.lastVersion, time.nanoseconds, former?.version ?? 0) + 1
         return state.lastVersion
     }
@@ -293,18 +314,28 @@ final class Keyspace {
     }
 
     /// Removes the keys of some databases in some slots.
-    func removeAll(of databases: [Int], in slots: Range<Int>) throws {
+    func removeAll(of databases: [Int], in slots: RangeSet<Int>, _ local: LocalKeys) throws {
         let filled = databases.filter { !state.databases[$0].isEmpty }
         guard !filled.isEmpty else { return }
-        guard slots.count == KeyPosition.slotCount, settings.retention == 0 else {
-            for database in filled {
-                try inDatabase(database) { for (key, _) in entries(at: indices(in: slots)) { try remove(key) } }
+        if settings.retention == 0, try local.ifWholeShard(slots, { try clear(filled) }) { return }
+        for database in filled {
+            try inDatabase(database) {
+                for range in slots.ranges { for (key, _) in entries(at: indices(in: range)) { try remove(key) } }
             }
-            return
         }
-        for database in filled { try inDatabase(database, clear) }
+    }
+
+    private func clear(_ databases: [Int]) throws {
+        let clearsAll = databases.count == state.databases.count { !$0.isEmpty }
+        for database in databases where !clearsAll && !state.pages.isEmpty {
+            for (key, entry) in state.databases[database] where entry.value.hasPages {
+                try inDatabase(database) { _ = try remove(key) }
+            }
+        }
+        for database in databases { try inDatabase(database, clear) }
+        if clearsAll { Self.clearInBackground(&state.pages) }
         let takesLong = state.agenda.count > DueKeys.sampleCount && !state.databases.allSatisfy(\.isEmpty)
-        if takesLong { planAgendaCleanup(of: filled) } else { clearAgenda(of: filled) }
+        if takesLong { planAgendaCleanup(of: databases) } else { clearAgenda(of: databases) }
     }
 
     /// Empties the database. Only the keys that a client watches, or that a subscription covers, are removed one by one.

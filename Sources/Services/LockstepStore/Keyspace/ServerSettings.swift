@@ -9,6 +9,8 @@ package struct ServerSettings: Codable, Sendable {
     /// The number of changes.
     package fileprivate(set) var revision = 0
     package var users: [User] = []
+    /// The number of the last ``RestoredUsers`` that has replaced ``users``.
+    var lastRestore: UInt64?
     package var libraries: [FunctionLibrary] = []
     /// The values of `CONFIG SET`, which only the nodes read.
     package var parameters: [String: String] = [:]

@@ -3,7 +3,7 @@ import Synchronization
 
 /// One shard of a namespace. It lends its state to a ``Keyspace`` for each call.
 @Replicated
-distributed actor StoreShard: ResultAware, ChecksBeforeChanging {
+distributed actor StoreShard: ResultAware, GaugeReporting, ChecksBeforeChanging {
     // Each database is a property of its own, because snapshots and moves find keyed maps only as properties.
     private var database0 = KeyedMap<ByteString, Entry>()
     private var database1 = KeyedMap<ByteString, Entry>()
@@ -21,6 +21,7 @@ distributed actor StoreShard: ResultAware, ChecksBeforeChanging {
     private var database13 = KeyedMap<ByteString, Entry>()
     private var database14 = KeyedMap<ByteString, Entry>()
     private var database15 = KeyedMap<ByteString, Entry>()
+    private var pages = KeyedMap<PageKey, ValuePage>()
     private var marks = KeyedMap<Key, Mark>()
     private var history = KeyedMap<Key, ReplicatedArray<Revision>>()
     private var agenda = KeyedMap<Key, Int>()
@@ -202,6 +203,9 @@ distributed actor StoreShard: ResultAware, ChecksBeforeChanging {
                 guard (0..<Key.databaseCount).contains(part.database) else {
                     throw StoreError.noSuchDatabase(part.database)
                 }
+                guard part.value.isWhole else {
+                    throw LockstepError(.notExecuted, "\(part.key.title) has a malformed value.")
+                }
                 keys.database = part.database
                 if part.offset == nil {
                     try keys.set(part.name, to: part.value, deadline: part.deadline)
@@ -229,7 +233,7 @@ distributed actor StoreShard: ResultAware, ChecksBeforeChanging {
     }
 
     @Query distributed func frozenPage(of export: UInt64, at cursor: FrozenKeys.Cursor) throws -> FrozenKeys.Page? {
-        try withLocalKeys { _ in interpreter.frozenKeys.page(of: export, at: cursor) }
+        try withLocalKeys { interpreter.frozenKeys.page(of: export, at: cursor, $0) }
     }
 
     @Query distributed func lastWrite() -> Int64 { interpreter.keys.lastWrite ?? lastVersion }
@@ -286,6 +290,20 @@ distributed actor StoreShard: ResultAware, ChecksBeforeChanging {
         }
     }
 
+    // MARK: - Monitoring
+
+    func gauges() -> [NodeStatus.GaugeTable] {
+        let databases = [
+            database0, database1, database2, database3, database4, database5, database6, database7, database8,
+            database9, database10, database11, database12, database13, database14, database15,
+        ]
+        var table = NodeStatus.GaugeTable(
+            "Store", labels: [],
+            columns: [.init("lockstep_store_keys", heading: "Keys", help: "The keys of a shard, in all databases.")])
+        table.add([], values: [Double(databases.reduce(0) { $0 + $1.count })])
+        return [table]
+    }
+
     // MARK: - Lending the state
 
     /// Runs `body` with the shard's state, and then sends the changes to their subscriptions.
@@ -301,6 +319,7 @@ distributed actor StoreShard: ResultAware, ChecksBeforeChanging {
         keys.database = database
         keys.state.order = AgendaOrder(numbers: settings.agendaNumbers)
         keys.isQuery = reading != nil
+        keys.lacksPage = false
         if keys.lastWrite == nil { keys.lastWrite = lastVersion }
         return try withLocalKeys { local in
             let lastUpdate = local.timeOfPassedUpdates ?? context.now
@@ -360,6 +379,7 @@ distributed actor StoreShard: ResultAware, ChecksBeforeChanging {
         swap(&database13, &state.databases[13])
         swap(&database14, &state.databases[14])
         swap(&database15, &state.databases[15])
+        swap(&pages, &state.pages)
         swap(&marks, &state.marks)
         swap(&history, &state.history)
         swap(&agenda, &state.agenda)
@@ -465,11 +485,11 @@ extension StoreShard: CallSplitter {
             let split = SplitRequest(requests[0], isAtMemoryLimit: isAtMemoryLimit)
         else { return nil }
         guard var settings else { throw SettingsMissing() }
-        settings.subscriptions.removeAll { !split.keys.contains(where: $0.covers) }
+        if !split.isForAllSlots { settings.subscriptions.removeAll { !split.keys.contains(where: $0.covers) } }
         settings.server?.users = []
         settings.server?.libraries = []
         var request = requests[0]
-        request.commands = CommandList([])
+        if !split.isForAllSlots { request.commands = CommandList([]) }
         request.watched?.removeAll()
         let reading = isQuery ? try call.argument() as Reading : nil
         let header = SplitRequest.Header(
@@ -508,8 +528,10 @@ extension StoreShard: CallSplitter {
     private func withKeyspace<Result>(for header: SplitRequest.Header, _ body: (SplitRequest.Header) throws -> Result)
         throws -> Result
     {
-        try withKeyspace(header.reading, in: header.request.database) { _, _ in
-            try body(header)
+        try withKeyspace(header.reading, in: header.request.database) { _, local in
+            interpreter.local = local
+            defer { interpreter.local = nil }
+            return try body(header)
         }
     }
 }

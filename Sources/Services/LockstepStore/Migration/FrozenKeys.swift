@@ -33,6 +33,7 @@ final class FrozenKeys {
 
     private struct Copy {
         let databases: [KeyedMap<ByteString, Entry>]
+        let pages: KeyedMap<PageKey, ValuePage>
         let indices: [Range<ReplicatedIndex>]
         var lastUse = ContinuousClock.now
     }
@@ -44,7 +45,7 @@ final class FrozenKeys {
             thaw(idlest.key)
         }
         let indices = keys.state.databases.indices.map { keys.inDatabase($0) { keys.indices(in: slots) } }
-        copies[export] = Copy(databases: keys.state.databases, indices: indices)
+        copies[export] = Copy(databases: keys.state.databases, pages: keys.state.pages, indices: indices)
     }
 
     func thaw(_ export: UInt64) { copies[export] = nil }
@@ -53,19 +54,25 @@ final class FrozenKeys {
         if !copies.isEmpty { copies = copies.filter { .now < $0.value.lastUse + Self.lifetime } }
     }
 
-    /// Returns nil if this replica lacks the copy.
-    func page(of export: UInt64, at start: Cursor) -> Page? {
+    /// Returns nil if this replica lacks the copy, or cannot read the pages of a long value any more.
+    func page(of export: UInt64, at start: Cursor, _ local: LocalKeys) -> Page? {
         copies[export]?.lastUse = .now
         guard let copy = copies[export], min(start.database, start.rank, start.offset) >= 0 else { return nil }
         var page = Page()
         var cursor = start
         var size = 0
+        let reader = Keyspace()
         while cursor.database < Key.databaseCount {
             let rest = copy.indices[cursor.database].dropFirst(cursor.rank)
             for (name, entry) in copy.databases[cursor.database].entries(from: rest.lowerBound).prefix(rest.count) {
-                let record = KeyRecord(
+                var record = KeyRecord(
                     key: Key(name, in: cursor.database), value: entry.value, deadline: entry.deadline)
+                if entry.value.hasPages {
+                    guard local.contains(name.keyPosition) else { return nil }
+                    record.value.pageSource = PageSource(of: record.key, in: reader, frozen: copy.pages)
+                }
                 let (part, bytes, next) = record.part(from: cursor.offset)
+                guard !reader.lacksPage else { return nil }
                 page.parts.append(part)
                 size += bytes
                 cursor.offset = next ?? 0

@@ -143,23 +143,33 @@ package struct Import: Sendable {
             try await perform(request, with: commands.flatMap { try table.command(of: $0).positions(in: $0) }).replies)
     }
 
-    /// Runs a command such as `FLUSHALL` in one shard after the other, and returns the sum of the numbers in the replies.
+    /// Runs a command such as `FLUSHALL`, and returns its reply.
     @discardableResult
-    package func runOnAllKeys(_ words: [ByteString], in database: Int = 0) async throws -> Int {
-        var request = Request([words], database: database)
-        var sum = 0
-        request.slot = 0
-        while let slot = request.slot {
-            let response = try await perform(request, with: [KeyPosition(firstIn: slot)])
-            sum += ByteString(response.replies).number
-            request.slot = response.nextSlot
+    package func runOnAllKeys(_ words: [ByteString], in database: Int = 0) async throws -> ByteString {
+        ByteString(try await perform(Request([words], database: database), with: KeyPosition.ofAllSlots).replies)
+    }
+
+    /// Returns the first of some commands that can share a transaction of several shards in which no value is copied. Each command
+    /// comes back as the commands that run in its place.
+    ///
+    /// - Parameter commands: The next commands of the primary. An empty command stands for a step that runs nothing.
+    package func joinable(_ commands: [[ByteString]], in database: Int) async throws -> [[[ByteString]]] {
+        var moves = ListMoves(commands)
+        for (source, count) in moves.sources {
+            var request = Request(ListMoves.queries(of: source, count: count), database: database)
+            request.importer = token
+            request.limitReads(to: ListMoves.bytesMax)
+            let response = try await outlastingOutages {
+                try await CommandRunner(namespace).read(request, with: [source.keyPosition])[0]
+            }
+            moves.learn(source, from: response.replies)
         }
-        return sum
+        return moves.rewrite()
     }
 
     package func keyCount() async throws -> Int {
         var count = 0
-        for database in 0..<Key.databaseCount { count += try await runOnAllKeys(["dbsize"], in: database) }
+        for database in 0..<Key.databaseCount { count += try await runOnAllKeys(["dbsize"], in: database).number }
         return count
     }
 

@@ -34,7 +34,7 @@ package struct KeyRecord: Codable, Sendable {
         guard value.kind != .string else { return (part, bytes + value.count, nil) }
         let count = value.count
         var end = start
-        /// Returns the next elements; nil if they are all elements.
+        /// Returns the next elements; nil if the value can travel as it is.
         func take<Element>(_ element: (Int) -> Element, size: (Element) -> Int) -> [Element]? {
             var elements: [Element] = []
             while end < count, end == start || bytes < Self.partBytes {
@@ -42,7 +42,7 @@ package struct KeyRecord: Codable, Sendable {
                 bytes += DumpInput.elementBytes + size(elements[end - start])
                 end += 1
             }
-            return elements.count == count ? nil : elements
+            return elements.count == count && !value.hasPages ? nil : elements
         }
         if let list = ListValue(value), let elements = take({ list[$0] }, size: \.count) {
             part.value = ListValue(elements).value
@@ -58,10 +58,10 @@ package struct KeyRecord: Codable, Sendable {
             part.value = some.value
         } else if let stream = Stream(value),
             let entries = take(
-                { stream.entries[ReplicatedIndex(rank: $0)] }, size: { $0.value.reduce(0) { $0 + $1.count } })
+                { stream.entries[$0] }, size: { $0.value.reduce(0) { $0 + $1.count } })
         {
             var some = stream
-            some.entries = StreamEntries(entries)
+            some.entries = Paged(entries)
             // The first part has brought the groups and the producers.
             if start > 0 {
                 some.groups.removeAll()
@@ -94,7 +94,7 @@ package struct KeyRecord: Codable, Sendable {
                 sum &+= hash(name, field.value, ByteString(fields.deadline(of: name) ?? 0))
             }
         case .stream(let stream):
-            sum &+= stream.entries.digest &+ hash(stream.lastID.text)
+            sum &+= StreamEntries(stream.entries).digest &+ hash(stream.lastID.text)
             for (name, group) in stream.groups {
                 sum = group.pending.reduce(sum &+ hash(name, group.lastID.text)) {
                     $0 &+ hash(name, $1.key.text, $1.value.consumer)
@@ -109,7 +109,7 @@ extension Value {
     /// Adds the elements of a later part of the same container.
     mutating func append(_ part: Value) {
         if var list = ListValue(self), let more = ListValue(part) {
-            for element in more { list.append(element) }
+            for element in more { list.push(element, atHead: false) }
             self = list.value
         } else if var set = SetValue(self), let more = SetValue(part) {
             for member in more.members { set.insert(member) }
@@ -121,7 +121,7 @@ extension Value {
             hash.add(more.pairs, of: more)
             self = hash.value
         } else if var stream = Stream(self), let more = Stream(part) {
-            for (id, fields) in more.entries { stream.entries[id] = fields }
+            for entry in more.entries { stream.entries.push(entry, atHead: false) }
             self = stream.value
         }
     }

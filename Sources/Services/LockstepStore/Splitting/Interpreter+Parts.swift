@@ -20,6 +20,8 @@ extension Interpreter {
         keys.wasTimeRead = false
         keys.firstDue = .max
         keys.work = 0
+        let parts = prepare(parts, header)
+        defer { splitSlots = nil }
         for (slot, part) in parts.sorted(by: { $0.key < $1.key }) {
             var report = run(part, in: slot, header)
             bytes = report.replies.reduce(bytes) { $0 + $1.count }
@@ -46,10 +48,18 @@ extension Interpreter {
         keys.time = header.start ?? keys.time
         isCommitting = true
         defer { isCommitting = false }
-        for (slot, part) in parts.sorted(by: { $0.key < $1.key }) {
+        defer { splitSlots = nil }
+        for (slot, part) in prepare(parts, header).sorted(by: { $0.key < $1.key }) {
             keys.work = 0
             _ = run(part, in: slot, header)
         }
+    }
+
+    /// Returns the parts that run. A command for all keys runs once for all ``splitSlots``, as the part of the first slot.
+    private func prepare(_ parts: SlotBytes, _ header: SplitRequest.Header) -> SlotBytes {
+        guard let words = header.request.commandForAllSlots, let first = parts.keys.min() else { return parts }
+        splitSlots = RangeSet(parts.keys.sorted().map { $0..<$0 + 1 })
+        return [first: SplitRequest.part(words, in: header.request.database)]
     }
 
     private func run(_ part: [UInt8], in slot: Int, _ header: SplitRequest.Header) -> SplitRequest.Report {

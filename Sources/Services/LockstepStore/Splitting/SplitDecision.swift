@@ -19,7 +19,7 @@ final class SplitDecision {
         reports = try encoded.sorted { $0.key < $1.key }.map {
             ($0, $1.isEmpty ? .init() : try WireReader.value(in: $1))
         }
-        for (slot, report) in reports {
+        for (slot, report) in reports where !report.replies.isEmpty {
             replies[slot] = report.replies[...]
             stops[slot] = report.stops?[...]
         }
@@ -89,6 +89,7 @@ final class SplitDecision {
                 return interpreter.reply.nullArray()
             case .forward(let slot): write(nextReply(of: slot))
             case .combine(let spread, let slots): combine(slots.map { nextReply(of: $0) }, by: spread)
+            case .gather: gather(reports.flatMap(\.report.replies))
             case .choose(let words): try choose(for: words)
             case .run(let words): try interpreter.run(words)
             case .multi(let count):
@@ -108,6 +109,16 @@ final class SplitDecision {
         case .streams where header.request.usesRESP3: interpreter.reply.map(replies.count)
         default: interpreter.reply.array(replies.count)
         }
+        for reply in replies { write(reply.afterFirstLine) }
+    }
+
+    /// Writes the sum of numbers, the elements of arrays, or the status that all shards agree on.
+    private func gather(_ replies: [ByteString]) {
+        if replies.contains(where: \.isError) { discardAll() }
+        guard replies.allSatisfy({ $0.first == UInt8(ascii: "*") }) else {
+            return combine(replies, by: replies[0].first == UInt8(ascii: ":") ? .sum : .same)
+        }
+        interpreter.reply.array(replies.reduce(0) { $0 + $1.number })
         for reply in replies { write(reply.afterFirstLine) }
     }
 

@@ -5,7 +5,7 @@ struct SplitRequest {
     /// The inputs with which a slot runs its commands, once for its report and once more after the decision.
     @Wire
     struct Header: Codable, Sendable {
-        /// The request without its commands and its watched keys.
+        /// The request without its watched keys, and without its commands unless it has a command for all slots.
         var request: Request
         let seed: UInt64
         /// Nil for an update.
@@ -32,6 +32,8 @@ struct SplitRequest {
         /// The reply is that of a slot's next command.
         case forward(slot: Int)
         case combine(Spread, slots: [Int])
+        /// The reply joins those of all shards to a command for all keys.
+        case gather
         /// The replies decide which pieces of a command run.
         case choose([ByteString])
         /// A command without keys runs at the decision.
@@ -91,7 +93,13 @@ struct SplitRequest {
     private var users: [Int: Int] = [:]
     private var chosenSlots: Set<Int> = []
 
-    var parts: SlotBytes { commands.mapValues { CommandList($0).bytes } }
+    /// True if the request is a command for all keys. The header has that command, so that 16,384 parts need not repeat it.
+    private(set) var isForAllSlots = false
+
+    var parts: SlotBytes { isForAllSlots ? Self.partsOfAllSlots : commands.mapValues { CommandList($0).bytes } }
+
+    /// Each part has a byte, because an empty part does not run.
+    private static let partsOfAllSlots = SlotBytes(uniqueKeysWithValues: (0..<KeyPosition.slotCount).map { ($0, [1]) })
 
     /// Returns a part of one command.
     static func part(_ words: [ByteString], in database: Int) -> [UInt8] {
@@ -100,8 +108,13 @@ struct SplitRequest {
 
     /// Returns nil if a command needs the values of several slots in one place.
     init?(_ request: Request, isAtMemoryLimit: Bool) {
-        guard request.scripts == nil, request.conflicts ?? 0 < Self.conflictsMax else { return nil }
         database = request.database
+        if request.commandForAllSlots != nil {
+            isForAllSlots = true
+            rule = Rule(steps: [.gather], count: 1)
+            return
+        }
+        guard request.scripts == nil, request.conflicts ?? 0 < Self.conflictsMax else { return nil }
         var table = Interpreter.table
         let all = Array(request.commands)
         let isAlone = request.watched == nil && all.count == 1

@@ -81,11 +81,24 @@ protocol Container {
 
     /// A hash that changes whenever the key needs a new version.
     var digest: UInt64 { get }
+
+    /// Lets a container that has pages reach them.
+    mutating func attach(to makeSource: () -> PageSource)
+
+    /// Prepares the container to be stored: see ``Paged/settle(in:)``.
+    mutating func settle(in makeSource: () -> PageSource)
 }
 
-typealias ListValue = ReplicatedArray<ByteString>
+extension Container {
+    func attach(to makeSource: () -> PageSource) {}
+    func settle(in makeSource: () -> PageSource) {}
+}
+
+typealias ListValue = Paged<ListElements>
 
 extension ListValue: Container {
+    mutating func attach(to makeSource: () -> PageSource) { if hasPages { source = makeSource() } }
+
     init?(_ value: Value) {
         guard case .list(let list) = value else { return nil }
         self = list

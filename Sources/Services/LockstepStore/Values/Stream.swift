@@ -36,7 +36,7 @@ struct Stream: Codable, Sendable {
         let id: StreamID
     }
 
-    var entries = StreamEntries()
+    var entries = Paged<StreamEntries>()
     var lastID = StreamID.min
     var greatestDeletedID = StreamID.min
     /// The number of entries that were ever added.
@@ -88,6 +88,10 @@ extension Stream: Container {
     }
 
     var value: Value { .stream(self) }
+
+    mutating func attach(to makeSource: () -> PageSource) { if entries.hasPages { entries.source = makeSource() } }
+
+    mutating func settle(in makeSource: () -> PageSource) { entries.settle(in: makeSource) }
 
     /// False: a stream without entries keeps its key.
     var isEmpty: Bool { false }

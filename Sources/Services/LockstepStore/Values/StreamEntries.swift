@@ -119,15 +119,6 @@ struct StreamEntries: ReplicatedMapProtocol {
     /// Returns the number of entries before an identifier.
     func rank(of id: StreamID) -> Int { root.rank(of: id) }
 
-    func index(above id: StreamID) -> ReplicatedIndex {
-        ReplicatedIndex(rank: id.successor.map(rank(of:)) ?? root.count)
-    }
-
-    /// Returns the entries from one identifier through another; none if `end` is before `start`.
-    func range(_ start: StreamID, through end: StreamID) -> Slice<Self> {
-        self[start <= end ? ReplicatedIndex(rank: rank(of: start))..<index(above: end) : startIndex..<startIndex]
-    }
-
     // Only a property of an actor is written as a delta.
     var revision: Void { () }
     func unchangedRuns(since revision: Void) -> [UnchangedRun]? { nil }

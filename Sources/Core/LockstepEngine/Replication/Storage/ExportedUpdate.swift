@@ -9,6 +9,8 @@ package struct ExportedUpdate {
     package var method: String?
     /// Nil if the entry calls no method, or its arguments are malformed. A batch has a map with `method` and `arguments` for each call.
     package var arguments: [Value]?
+    /// The method and the encoded arguments of each call.
+    package var calls: [(method: String, arguments: [UInt8])] = []
 
     /// A value of the wire format.
     package enum Value {
@@ -42,19 +44,18 @@ extension HistoryReader {
                 if entry.kind != .update { senders = try (WireReader.value(in: entry.payload) as LoggedView).replicas }
                 guard entry.kind != .view else { return }
                 var update = ExportedUpdate(position: position)
-                var isExported = search == nil
+                let isWanted = versions.contains(position.version)
+                var isExported = isWanted && search == nil
                 if entry.kind == .update {
                     update.kind = "part"
                     update.sender = senders.dropFirst(entry.sender).first?.name
                     parts.withWhole(of: entry, at: position) { message -> Void? in
-                        guard versions.contains(position.version), search?.matches([message]) != false else {
-                            return nil
-                        }
+                        guard isWanted, search?.matches([message]) != false else { return nil }
                         isExported = true
                         return update.read(message, names: names)
                     }
                 }
-                guard isExported, versions.contains(position.version) else { return }
+                guard isExported else { return }
                 try body(update)
             }
         }
@@ -66,15 +67,20 @@ extension ExportedUpdate {
         let header = CallHeader(message)
         kind = header.map { "\($0.kind)" } ?? "unknown"
         guard let header, header.method != 0, header.kind != .answer else { return }
-        var calls: [(method: String, arguments: [Value]?)] = []
         header.forEachCall(in: message) { number, arguments in
-            var reader = WireReader(arguments)
-            // The export shows the entry in any case, with nil for malformed arguments.
-            calls.append((names[number] ?? ActorSchema.text(ofNumber: number), try? reader.readAllUntyped()))
+            calls.append((names[number] ?? ActorSchema.text(ofNumber: number), Array(arguments)))
         }
-        guard calls.count != 1 else { return (method, arguments) = calls[0] }
+        let decoded = calls.map { method, bytes in
+            let values = bytes.withUnsafeBytes { bytes in
+                var reader = WireReader(bytes)
+                // The export shows the entry in any case, with nil for malformed arguments.
+                return try? reader.readAllUntyped()
+            }
+            return (method: method, arguments: values)
+        }
+        guard decoded.count != 1 else { return (method, arguments) = decoded[0] }
         method = ActorSchema.text(ofNumber: header.method)
-        arguments = calls.map { call in
+        arguments = decoded.map { call in
             .map([(.text("method"), .text(call.method)), (.text("arguments"), call.arguments.map(Value.list) ?? .null)])
         }
     }
