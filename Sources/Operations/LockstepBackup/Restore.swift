@@ -45,6 +45,11 @@ package struct Restore {
         needsFormerRelease = false
     }
 
+    /// Leaves out all groups but those of one service, whose names begin with the service's name.
+    package mutating func keepOnly(service name: String) {
+        histories = histories.filter { group, _ in group.prefix { $0 != "/" && $0 != "." } == name }
+    }
+
     /// The groups whose last signature was after the moment of the restore.
     package var groupsWithoutSignature: [String] {
         histories.filter { $1.signedHead == nil && backup.store.manifest.groups[$0]?.signedHead != nil }.keys.sorted()

@@ -28,6 +28,7 @@ struct LockstepCommand: AsyncParsableCommand {
             MembersCommand.self,
             DrainCommand.self, RemoveCommand.self, AdmitCommand.self, GroupCommand.self,
             ShardsCommand.self, WorkflowsCommand.self, SchemaCommand.self, BackupCommand.self, RestoreCommand.self,
+            UndoCommand.self,
             LogCommand.self,
             MirrorCommand.self, DoctorCommand.self,
             SetupCommand.self, CertificateCommand.self, CredentialsCommand.self,

@@ -12,13 +12,16 @@ struct MembersCommand: ParsableCommand {
 
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "List the members of the latest view that a node on this host knows.")
+            abstract: "List the members of the latest view.",
+            discussion: "On another host, set LOCKSTEP_SEEDS and the credentials of an operator.")
 
         @Option(help: .cluster)
         var cluster: String?
 
         func run() throws {
-            let results = try StatusAddress.all(inOne: cluster).map { node in Result { try NodeStatus(at: node) } }
+            let nodes = try OrderRoute.all(in: cluster ?? NodeSettings()["LOCKSTEP_CLUSTER"])
+            try ValidationError.checkIsOne(nodes.map(\.cluster))
+            let results = nodes.map { node in Result { try node.ask(.status) as NodeStatus } }
             // One answer has the whole view. If no node answers, the first error is thrown.
             let status = try results.compactMap { try? $0.get() }.max { $0.view < $1.view } ?? results[0].get()
             let width = status.members.map(\.name.count).max() ?? 0
@@ -93,11 +96,18 @@ extension StatusAddress {
     /// is none.
     static func all(inOne cluster: String?) throws -> [StatusAddress] {
         let nodes = try all(in: cluster ?? NodeSettings()["LOCKSTEP_CLUSTER"])
-        let names = Set(nodes.map(\.cluster)).sorted()
+        try ValidationError.checkIsOne(nodes.map(\.cluster))
+        return nodes
+    }
+}
+
+extension ValidationError {
+    /// Throws if the nodes of this host are of several clusters.
+    fileprivate static func checkIsOne(_ clusters: [String]) throws {
+        let names = Set(clusters).sorted()
         guard names.count == 1 else {
             throw ValidationError(
                 "Nodes of several clusters run here (\(names.joined(separator: ", "))): say which with --cluster.")
         }
-        return nodes
     }
 }

@@ -35,6 +35,51 @@ enum OrderRoute {
         throw failure
     }
 
+    /// Returns a route to each node that `status`, `members` and `doctor` ask. Those are the nodes of this host and user. Without such
+    /// nodes, or with issued credentials, they are the members that the seeds know.
+    static func all(in cluster: String?) throws -> [OrderRoute] {
+        let nodes = Result { try StatusAddress.all(in: cluster).map(local) }
+        guard NodeSettings().isSet("LOCKSTEP_SEEDS") else { return try nodes.get() }
+        let settings = Result { try ClientConfiguration.ofCommand("client", cluster: cluster) }
+        // A node of this host answers even if the settings do not fit a client.
+        if case .success(let routes) = nodes, (try? settings.get().key.loadForClient().grant) == nil { return routes }
+        let client = try settings.get()
+        var failure: any Error = NoNodes(cluster: client.cluster)
+        for seed in client.seeds {
+            do {
+                let connection = try OperatorConnection(to: .remote(seed), as: client, logger: .ofCommand(client.name))
+                let addresses = connection.members.sorted { $0.name < $1.name }.map { member in
+                    member.name == connection.name ? seed : member.address
+                }
+                return addresses.compactMap(\.self).map { remote($0, client) }
+            } catch let error as LockstepError {
+                failure = ProgramFailure(error.message)
+            }
+        }
+        throw failure
+    }
+
+    /// The name of a node of this host, or the address of another.
+    var name: String {
+        switch self {
+        case .local(let address): address.node
+        case .remote(let address, _): address.description
+        }
+    }
+
+    /// The progress of a node that is joining. Only a member answers other hosts.
+    var joinProgress: JoinProgress? { if case .local(let address) = self { JoinProgress(at: address) } else { nil } }
+
+    /// Asks the node, and blocks until it has answered.
+    func ask<Answer: Decodable>(_ inquiry: Inquiry) throws(LockstepError) -> Answer {
+        if case .local(let address) = self { return try inquiry.ask(at: address) }
+        do {
+            return try WireReader.value(in: give(.inquire(inquiry)).report)
+        } catch {
+            throw LockstepError(.noAnswer, "\(error)", cause: error)
+        }
+    }
+
     var cluster: String {
         switch self {
         case .local(let node): node.cluster

@@ -3,14 +3,18 @@ import Glibc
 import Lockstep
 import LockstepConsole
 
-/// Prints the status of the nodes of this host.
+/// Prints the status of a cluster's nodes.
 struct StatusCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
-        abstract: "Print the status of the nodes that run on this host as this user.",
+        abstract: "Print the status of the nodes on this host, or of a cluster on other hosts.",
         discussion: """
-            Each node reports the members of its view and the state of its groups. A node that has a data directory \
+            For a store, the command prints the health, the keys, the memory, the topics and the clients. For any other cluster, and \
+            with --groups, each node reports the members of its view and the state of its groups. A node that has a data directory \
             and is still joining reports which nodes it waits for. A node in quarantine reports the reason.
+
+            The command asks the nodes that run on this host as this user. If there is none, it asks all members, which it finds by \
+            LOCKSTEP_SEEDS and the credentials of an operator.
 
             The exit code is 1 if no node runs, or if a node is still joining or does not answer.
             """
@@ -31,51 +35,65 @@ struct StatusCommand: ParsableCommand {
     @Flag(help: "Also print the methods of each group.")
     var methods = false
 
+    @Flag(help: "Also print the views and the groups of a store's nodes.")
+    var groups = false
+
     func validate() throws {
-        if json, hash || methods { throw ValidationError("--json cannot be combined with --hash or --methods.") }
+        if json, hash || methods || groups {
+            throw ValidationError("--json cannot be combined with --hash, --methods or --groups.")
+        }
     }
 
     func run() throws {
-        let addresses = try StatusAddress.all(in: cluster)
+        let routes = try OrderRoute.all(in: cluster)
         var isComplete = true
-        for address in addresses {
-            if let progress = JoinProgress(at: address) {
-                isComplete = false
-                Terminal.writeLine(try json ? progress.json(of: address).line() : progress.text(of: address))
-                continue
-            }
-            do {
-                // Only a member has a status, so this also decides the exit code of --json.
-                let status = try NodeStatus(at: address, hashingState: hash)
-                if json {
-                    Terminal.write(try StatusDocument.encoded(at: address))
-                } else {
-                    Terminal.writeLine(status.text(rates: try rates(since: status, at: address), listsMethods: methods))
-                }
-            } catch let failure as LockstepError {
-                let error = absence(of: address) ?? failure
-                isComplete = false
-                Terminal.writeLine(try json ? error.json(of: address).line() : "\(error.message)\n")
-            }
+        for (_, nodes) in Dictionary(grouping: routes, by: \.cluster).sorted(by: { $0.key < $1.key }) {
+            // The loop below reports a node that does not answer.
+            let overview = json ? nil : try StoreOverview(documents: nodes.compactMap { try? $0.ask(.document) })
+            if let overview { Terminal.writeLine(overview.text) }
+            let showsGroups = overview == nil || groups || hash || methods
+            for node in nodes where try !describe(node, showsGroups: showsGroups) { isComplete = false }
         }
         if !isComplete { throw ProgramExit.failure }
     }
 
+    /// Prints the status of a node, or the reason why it has none. Returns true if the node is a member.
+    private func describe(_ node: OrderRoute, showsGroups: Bool) throws -> Bool {
+        let address = StatusAddress(cluster: node.cluster, node: node.name)
+        if let progress = node.joinProgress {
+            Terminal.writeLine(try json ? progress.json(of: address).line() : progress.text(of: address))
+            return false
+        }
+        do {
+            // Only a member has a status, so this also decides the exit code of --json.
+            let status: NodeStatus = try node.ask(hash ? .hashes : .status)
+            if json {
+                Terminal.write(try node.ask(.document) as String)
+            } else if showsGroups {
+                Terminal.writeLine(status.text(rates: try rates(since: status, of: node), listsMethods: methods))
+            }
+            return true
+        } catch let failure as LockstepError {
+            let error = absence(of: node) ?? failure
+            Terminal.writeLine(try json ? error.json(of: address).line() : "\(error.message)\n")
+            return false
+        }
+    }
+
     /// Returns the reason why a running node has no status, as between an exclusion and its return.
-    private func absence(of address: StatusAddress) -> LockstepError? {
+    private func absence(of node: OrderRoute) -> LockstepError? {
         // The caller reports a node that does not answer.
-        let problems = (try? NodeReport.Problem.all(at: address)) ?? []
+        let problems: [NodeReport.Problem] = (try? node.ask(.problems)) ?? []
         guard let problem = problems.first(where: { $0.topic == .node && $0.severity == .failure }) else { return nil }
-        return LockstepError(
-            .notMember, "The node \"\(address.node)\" does not serve. \(problem.text) \(problem.advice)")
+        return LockstepError(.notMember, "The node \"\(node.name)\" does not serve. \(problem.text) \(problem.advice)")
     }
 
     /// Returns the updates a second of each group, by a second reading; nothing if the node has no shards.
-    private func rates(since earlier: NodeStatus, at address: StatusAddress) throws -> [GroupID: Int] {
+    private func rates(since earlier: NodeStatus, of node: OrderRoute) throws -> [GroupID: Int] {
         guard !earlier.shardsByFamily.isEmpty else { return [:] }
         let start = ContinuousClock.now
         usleep(200_000)
-        let later = try NodeStatus(at: address, hashingState: false).groups.compactMap(\.status)
+        let later = try (node.ask(.status) as NodeStatus).groups.compactMap(\.status)
         let seconds = start.duration(to: .now) / .seconds(1)
         let before = Dictionary(earlier.groups.compactMap(\.status).filter(\.isActive).map { ($0.group, $0.calls) }) {
             first, _ in first
@@ -103,7 +121,8 @@ struct NoNodes: Error, CustomStringConvertible {
 
     var description: String {
         let name = cluster.map { " of a cluster \"\($0)\"" } ?? ""
-        return "No node\(name) runs on this host as this user. Start one, or ask as the user that runs it."
+        return
+            "No node\(name) runs on this host as this user. Start one, or ask as the user that runs it. For other hosts, set LOCKSTEP_SEEDS and the credentials of an operator."
     }
 }
 

@@ -43,7 +43,7 @@ public final class KafkaServer: Sendable {
             streams, on: node, configuration, partitions: partitions, createsTopics: createsTopics,
             authorizer: authorizer ?? DefaultUser(configuration: configuration))
         try await broker.waitUntilServing()
-        port = try await ClientPort(configuration, of: node, on: Broker.loop.eventLoop) { channel in
+        port = try await ClientPort(configuration, for: "Kafka", of: node, on: Broker.loop.eventLoop) { channel in
             try broker.accept(channel)
         } dismiss: { _ in
             await broker.dismissClients()

@@ -32,7 +32,7 @@ public final class RedisServer: Sendable {
         try configuration.check()
         let server = try await Server(namespace, on: node, configuration)
         try await server.waitUntilLoaded(namespace)
-        port = try await ClientPort(configuration, of: node, on: RedisLoop.eventLoop) { channel in
+        port = try await ClientPort(configuration, for: "Redis", of: node, on: RedisLoop.eventLoop) { channel in
             try RedisLoop.assumeIsolated { try server.accept(channel) }
         } dismiss: { reason in
             await server.dismissClients(because: reason)

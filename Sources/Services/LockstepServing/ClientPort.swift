@@ -16,13 +16,20 @@ package final class ClientPort: Sendable {
     /// Opens the port.
     ///
     /// - Parameters:
+    ///   - system: The name of the system whose clients connect, such as `Redis`.
     ///   - accept: Runs on the event loop for each new connection.
     ///   - dismiss: Closes all connections at the start of an outage, whose reason it receives.
     package init(
-        _ configuration: PortConfiguration, of node: Node, on loop: any EventLoop,
+        _ configuration: PortConfiguration, for system: String, of node: Node, on loop: any EventLoop,
         accept: @escaping @Sendable (any Channel) throws -> Void, dismiss: @escaping @Sendable (String) async -> Void
     ) async throws {
-        let listen = try configuration.listening(for: node, on: loop, accept: accept)
+        let watch = OutageWatch(node)
+        watch.noteClients(0, of: system)
+        let listen = try configuration.listening(for: node, on: loop) { channel in
+            watch.noteClients(1, of: system)
+            channel.closeFuture.whenComplete { _ in watch.noteClients(-1, of: system) }
+            try accept(channel)
+        }
         let (first, address) = try await listen(configuration.listen)
         self.address = address
         keeper = Task { await ClientPort.keep(first, at: address, of: node, listen, dismiss) }

@@ -289,7 +289,9 @@ struct VoterTests {
             }
             #expect(await nodes[0].refusal(of: .admit("b")) == nil)
             let address = StatusAddress(cluster: cluster.name, node: "a")
-            let problems = try await NodeLog.read(within: .seconds(60)) { try NodeReport.Problem.all(at: address) }
+            let problems = try await NodeLog.read(within: .seconds(60)) {
+                try Inquiry.problems.ask(at: address) as [NodeReport.Problem]
+            }
             #expect(problems.map(\.advice).contains("Set `seeds` to \(addresses[0]), \(addresses[1]) on all nodes."))
         }
     }

@@ -67,7 +67,7 @@ class Shop:
         """Returns a function that runs a command with new credentials."""
         lines = run_lockstep(f"credentials issue {name} --key-file {key} --authority files/authority --out {name} {options}").splitlines()
         settings = dict(line.split("=") for line in lines[1:]) | {"LOCKSTEP_SEEDS": self.seeds}
-        return lambda line: run_lockstep(line, settings=settings)
+        return lambda line, **options: run_lockstep(line, settings=settings, **options)
 
 
 @pytest.fixture
@@ -83,6 +83,23 @@ def shop(processes, tmp_path, monkeypatch):
 
 def refused(reason):
     return pytest.raises(AssertionError, match=reason)
+
+
+def test_an_operator_on_another_host_sees_the_status_the_members_and_the_problems(shop):
+    alice = shop.issue("alice", "--role operator")
+    call = shop.redis("a")
+    call("MSET", "one", 1, "two", 2)
+    until(lambda: "keys     2\n" in alice("status"), "the status has the keys")
+    status = alice("status")
+    assert status.startswith('The store "shop" ') and "nodes    a, b, c" in status and "1 of Redis" in status
+    assert "store/0" not in status and "StoreShard" in alice("status --groups")
+    assert [line.split()[0] for line in alice("members").splitlines()[1:]] == ["a", "b", "c"]
+    with refused("credentials of a client"):
+        shop.issue("web", "--group store")("status")
+    end_together([shop.nodes["c"]])
+    until(lambda: "c (ABSENT)" in alice("status", codes=(0, 1)), "the status names the absent node")
+    assert "needs attention" in alice("status")
+    assert f"127.0.0.1:{shop.ports['b']['peers']}: " in alice("doctor --cluster shop", codes=(0, 1, 2))
 
 
 def test_each_role_has_only_its_rights_and_orders_are_logged_with_their_author(shop):

@@ -61,6 +61,15 @@ def test_systemd_accepts_the_unit(folder):
     assert unit.name not in result.stderr
 
 
+def test_the_unit_of_a_store_has_the_options_for_the_disk_and_for_tls(folder):
+    options = "--on-disk --tls-certificate /etc/shop/port.pem --tls-key /etc/shop/port.key"
+    run_lockstep(f"setup --cluster shop --out {folder}/files {options} a")
+    assert f"/password {options}\n" in (folder / "files/nodes/a/lockstep-shop.service").read_text()
+    subprocess.run(["sh", "-n", folder / "files/nodes/a/install"], check=True)
+    for refused in ["--on-disk --program /bin/shop", "--tls-key /etc/shop/port.key", "--tls-certificate port.pem --tls-key port.key"]:
+        run_lockstep(f"setup --cluster shop --out {folder}/other {refused} a", codes=(os.EX_USAGE,))
+
+
 def test_a_node_accepts_the_settings_of_the_unit_and_ends_for_good_at_a_wrong_one(folder):
     run_lockstep(f"setup --cluster tickets --out {folder}/files a")
     settings = {"LOCKSTEP_SETTINGS_FILE": folder / "files/nodes/a/settings", "LOCKSTEP_STALL_TIMEOUT": "0s"}

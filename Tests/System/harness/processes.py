@@ -11,13 +11,13 @@ from .programs import LOCKSTEP
 from .waiting import until
 
 
-def run(line, *words, settings=None, timeout=60, **options):
-    """Runs a command that must succeed, and returns its output. `line` is split at spaces; further words, and a path, are not."""
+def run(line, *words, settings=None, timeout=60, codes=(0,), **options):
+    """Runs a command that must exit with one of `codes`, and returns its output. `line` is split at spaces; further words, and a path, are not."""
     start = line.split() if isinstance(line, str) else [line]
     command = [str(word) for word in [*start, *words]]
     options.setdefault("env", os.environ | (settings or {}))
     result = subprocess.run(command, capture_output=True, text=True, errors="replace", timeout=timeout, check=False, **options)
-    assert result.returncode == 0, f"`{' '.join(command)}` has failed with {result.returncode}: {result.stdout}{result.stderr}"
+    assert result.returncode in codes, f"`{' '.join(command)}` has failed with {result.returncode}: {result.stdout}{result.stderr}"
     return result.stdout
 
 

@@ -102,7 +102,7 @@ def test_the_history_is_linearizable_under_faults(option, size, tmp_path):
         clients.history.check(store.connect(0), evidence=tmp_path / "history.log")
         values.check()
         assert clients.history.known_count >= 100, "The clients have made no progress."
-        assert "RDMA by rdma" in run_lockstep("status", settings=store.settings(0))
+        assert "RDMA by rdma" in run_lockstep("status --groups", settings=store.settings(0))
 
 
 def test_the_comparison_with_perftest_has_all_its_figures(tmp_path):

@@ -20,6 +20,8 @@ package enum AdminCommand: Codable, Hashable, Sendable {
     case listDenials
     /// Change nothing, and answer with the members.
     case listMembers
+    /// Change nothing, and answer an inquiry.
+    case inquire(Inquiry)
     /// Delete a group on all members: see ``Node/delete(_:)``.
     case delete(group: String)
     /// Choose the replica to keep: see ``Node/keepReplica(of:on:)``.
@@ -42,6 +44,10 @@ package enum AdminCommand: Codable, Hashable, Sendable {
         package private(set) var voters: [String] = []
         /// The answer to ``AdminCommand/listDenials``.
         package private(set) var denied: [String] = []
+        /// The encoded answer to ``AdminCommand/inquire(_:)``.
+        package private(set) var report: [UInt8] = []
+
+        package init(report: [UInt8]) { self.report = report }
 
         package init(refusal: String) { self.refusal = refusal }
 
@@ -63,7 +69,7 @@ package enum AdminCommand: Codable, Hashable, Sendable {
     package var mayBeRemote: Bool {
         switch self {
         case .remove(let name, _), .admit(let name), .revoke(let name, _): name.fitsName
-        case .listMembers, .listDenials: true
+        case .listMembers, .listDenials, .inquire: true
         case .forget, .acceptLoss, .drain, .delete, .keep: false
         }
     }

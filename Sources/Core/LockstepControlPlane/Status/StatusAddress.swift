@@ -13,20 +13,16 @@ package struct StatusAddress: Hashable {
     /// An abstract address; the names have no `/` in them.
     package var text: String { Self.prefix + "\(cluster)/\(node)" }
 
-    /// The address at which the same node serves its status with the hashes of the states.
-    package var hashes: String { "lockstep-hashes/\(getuid())/\(cluster)/\(node)" }
+    /// Returns the address at which the same node answers an inquiry. That of the status is ``text``.
+    package func address(of inquiry: Inquiry) -> String {
+        "lockstep-\(inquiry.rawValue)/\(getuid())/\(cluster)/\(node)"
+    }
 
     /// The address at which the same node takes a ``AdminCommand``.
     package var orders: String { "lockstep-orders/\(getuid())/\(cluster)/\(node)" }
 
     /// The address at which the same node serves its ``JoinProgress``.
     package var joining: String { Self.joiningPrefix + "\(cluster)/\(node)" }
-
-    /// The address at which the same node serves its problems.
-    package var problems: String { "lockstep-doctor/\(getuid())/\(cluster)/\(node)" }
-
-    /// The address at which the same node serves its status as JSON.
-    package var document: String { "lockstep-json/\(getuid())/\(cluster)/\(node)" }
 
     private static var joiningPrefix: String { "lockstep-joining/\(getuid())/" }
     private static var prefix: String { "lockstep-status/\(getuid())/" }

@@ -25,17 +25,6 @@ package enum StatusMessage {
         }
     }
 
-    /// Receives a node's status. It blocks.
-    ///
-    /// - Throws: ``LockstepError/Code/noAnswer``, also if the node is of another release.
-    static func receive(from address: StatusAddress, hashingState: Bool) throws(LockstepError) -> NodeStatus {
-        do {
-            return try WireReader.value(in: ask(at: hashingState ? address.hashes : address.text))
-        } catch {
-            throw noAnswer(of: address, error)
-        }
-    }
-
     /// The error for an answer that did not come, or cannot be read.
     package static func noAnswer(of node: StatusAddress, _ cause: any Error) -> LockstepError {
         LockstepError(
@@ -76,6 +65,6 @@ extension NodeStatus {
     ///
     /// - Throws: ``LockstepError/Code/noAnswer``.
     package init(at address: StatusAddress, hashingState: Bool = false) throws(LockstepError) {
-        self = try StatusMessage.receive(from: address, hashingState: hashingState)
+        self = try (hashingState ? Inquiry.hashes : .status).ask(at: address)
     }
 }

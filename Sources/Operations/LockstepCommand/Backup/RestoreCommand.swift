@@ -3,6 +3,7 @@ import Lockstep
 import LockstepBackup
 import LockstepConsole
 import LockstepLog
+import LockstepStore
 
 /// Makes the data directories of all nodes from a backup.
 struct RestoreCommand: ParsableCommand {
@@ -49,9 +50,6 @@ struct RestoreCommand: ParsableCommand {
     )
     var anyRelease = false
 
-    /// The time of the last updates that stay.
-    private var moment: Timestamp? { until.map { $0 + .nanoseconds(-1) } }
-
     func validate() throws {
         try ValidationError.check(promotions ?? 1, in: 1...1_000_000, named: "--promotions")
         try cluster.map(ValidationError.check(clusterName:))
@@ -64,13 +62,13 @@ struct RestoreCommand: ParsableCommand {
         let cluster = cluster ?? source.store.manifest.owner.cluster
         for name in names { try ValidationError.check(nodeName: name) }
         try LocalDisk(to).checkIsUnused()
-        try checkTime(in: source)
-        var restore = try Restore(source, until: moment, for: names, promotions: promotions)
+        var restore = try Restore(source, before: until, for: names, promotions: promotions)
         if anyRelease { restore.allowAnyRelease() }
-        guard !restore.histories.isEmpty else { throw try refusalOfTimeBeforeCluster(in: source) }
+        let users = try RestoredUsers.all(in: source.store, after: restore.histories)
         // All directories are marked first, so that an interrupted restore leaves no node without a directory.
         let directories = try names.map { try DirectoryCopy(on: LocalDisk("\(to)/\($0)")) }
         for (name, directory) in zip(names, directories) {
+            for (file, users) in users { try users.write(named: file, to: LocalDisk("\(to)/\(name)")) }
             try directory.showingProgress(in: to) { try restore.fill($0, for: LogOwner(cluster: cluster, node: name)) }
         }
 
@@ -81,6 +79,9 @@ struct RestoreCommand: ParsableCommand {
         }
         if restore.histories.values.allSatisfy({ $0.end.version == 0 }) {
             Terminal.writeLine("No group had any data at that moment.")
+        }
+        if !users.isEmpty {
+            Terminal.writeLine("The users of the store do not go back. They are those of the end of the backup.")
         }
         for group in restore.groupsWithoutSignature {
             Terminal.writeLine(
@@ -100,30 +101,6 @@ struct RestoreCommand: ParsableCommand {
         Terminal.write(source.store.manifest.gaps)
         Terminal.writeLine(
             "Give each node its directory, and start all nodes with the options that they had: \(names.map { "\(to)/\($0)" }.joined(separator: " "))"
-        )
-    }
-
-    private func refusalOfTimeBeforeCluster(in source: Backup) throws -> ProgramFailure {
-        let earliest = try source.firstCreationTime() ?? source.moments.upperBound
-        return ProgramFailure(
-            "The earliest moment of this backup is \((earliest + .nanoseconds(1)).text), because the cluster had no durable group before. Check --until."
-        )
-    }
-
-    private func checkTime(in source: Backup) throws {
-        guard let until, let moment, !source.moments.contains(moment) else { return }
-        guard moment < source.moments.lowerBound else {
-            throw ProgramFailure(
-                "The backup ends at \(source.moments.upperBound.text), before \(until.text). Take a later backup, or leave out --until."
-            )
-        }
-        guard source.moments.lowerBound.nanoseconds > 0 else { throw try refusalOfTimeBeforeCluster(in: source) }
-        let reason =
-            source.shortestGroup.map {
-                "the history of \"\($0)\" begins then. LOCKSTEP_RECOVERY_WINDOW keeps more history"
-            } ?? "a group was deleted before that"
-        throw ProgramFailure(
-            "The earliest moment of this backup is \(source.earliestText), because \(reason). For \(until.text), use an earlier backup."
         )
     }
 }

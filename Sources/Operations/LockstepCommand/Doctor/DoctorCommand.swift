@@ -22,12 +22,13 @@ struct DoctorCommand: AsyncParsableCommand {
             LOCKSTEP_KEY_FILE. LOCKSTEP_FABRIC can name a device, or TCP, and the LOCKSTEP_RDMA_ settings apply.
 
             With --cluster, the command does not check the host. It watches that cluster's nodes on this host for a \
-            second, and must run as the same user as the nodes. The exit code is then 0 if all findings are ok, 1 if \
+            second, and must run as the same user as the nodes. Without such nodes it watches all members, which it finds by \
+            LOCKSTEP_SEEDS and the credentials of an operator. The exit code is then 0 if all findings are ok, 1 if \
             any finding is bad, and 2 if there are notes but no bad findings.
             """
     )
 
-    @Option(help: "The name of a running cluster. Its nodes on this host are checked instead of the host.")
+    @Option(help: "The name of a running cluster. Its nodes are checked instead of the host.")
     var cluster: String?
 
     @Flag(help: "Print the findings as one JSON object.")

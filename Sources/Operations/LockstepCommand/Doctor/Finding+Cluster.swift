@@ -2,44 +2,52 @@ import Glibc
 import Lockstep
 
 extension Finding {
-    /// Asks the nodes of a cluster on this host four times a second, since most faults show only over several readings.
+    /// Asks the nodes of a cluster four times a second, since most faults show only over several readings.
     static func ofCluster(_ cluster: String) -> [Finding] {
-        let addresses = StatusAddress.all().filter { $0.cluster == cluster }
-        guard !addresses.isEmpty else {
+        let nodes: [OrderRoute]
+        do {
+            nodes = try OrderRoute.all(in: cluster)
+        } catch is NoNodes {
             return [
                 .bad(
                     "No node of the cluster \"\(cluster)\" runs on this host as this user.",
-                    fix: "Start a node, or run this command as the user that runs the node.")
+                    fix:
+                        "Start a node, or run this command as the user that runs the node. For other hosts, set LOCKSTEP_SEEDS and the credentials of an operator."
+                )
+            ]
+        } catch {
+            return [
+                .bad("No member can be asked. \(error)", fix: "Check the nodes, LOCKSTEP_SEEDS and the credentials.")
             ]
         }
         // These readings and that of `ofNode` fill a node's history of delays.
         for _ in 1..<DelayHistory.length {
             // `ofNode` reports a node that does not answer.
-            for address in addresses { _ = try? NodeReport.Problem.all(at: address) }
+            for node in nodes { _ = try? node.ask(.problems) as [NodeReport.Problem] }
             usleep(250_000)
         }
-        return addresses.flatMap(ofNode)
+        return nodes.flatMap(ofNode)
     }
 
-    private static func ofNode(at address: StatusAddress) -> [Finding] {
-        if let progress = JoinProgress(at: address) {
+    private static func ofNode(_ node: OrderRoute) -> [Finding] {
+        if let progress = node.joinProgress {
             if let reason = progress.keptOut {
-                return [.bad("\(address.node): \(reason)", fix: NodeReport.Problem.keptOutAdvice)]
+                return [.bad("\(node.name): \(reason)", fix: NodeReport.Problem.keptOutAdvice)]
             }
-            return [.bad("\(address.node): The node is joining: \(progress)", fix: "Start the missing nodes.")]
+            return [.bad("\(node.name): The node is joining: \(progress)", fix: "Start the missing nodes.")]
         }
         // The finding below reports the failure.
-        guard let problems = try? NodeReport.Problem.all(at: address) else {
+        guard let problems = try? node.ask(.problems) as [NodeReport.Problem] else {
             return [
                 .bad(
-                    "\(address.node): The node does not answer.",
+                    "\(node.name): The node does not answer.",
                     fix: "Check whether its process is paused, or uses another release of Lockstep than this command.")
             ]
         }
-        guard !problems.isEmpty else { return [.good("\(address.node): The node is ready, and reports no problem.")] }
+        guard !problems.isEmpty else { return [.good("\(node.name): The node is ready, and reports no problem.")] }
         return problems.map {
             Finding(
-                grade: $0.severity == .failure ? .bad : .warning, fact: "\(address.node): \($0.text)", fix: $0.advice)
+                grade: $0.severity == .failure ? .bad : .warning, fact: "\(node.name): \($0.text)", fix: $0.advice)
         }
     }
 }

@@ -13,6 +13,9 @@ struct HostFiles {
     let program: String?
     /// The value of the setting; nil for no window.
     let recoveryWindow: String?
+    let isOnDisk: Bool
+    /// The paths of the files for TLS at the store's ports; nil for plain text.
+    let tls: (certificate: String, key: String)?
 
     /// The texts by the names of their files.
     var all: [String: String] { ["settings": settings, "\(service).service": unit, "install": installer] }
@@ -20,6 +23,27 @@ struct HostFiles {
     /// The name of the service, of its user and of its data directory.
     private var service: String { "lockstep-\(cluster)" }
     private var folder: String { "/etc/lockstep/\(cluster)/\(name)" }
+
+    private var storeCommand: String {
+        let options = [
+            "--bind \(address.host) --kafka-port 9092 --password-file \(folder)/password", isOnDisk ? "--on-disk" : nil,
+            tls.map { "--tls-certificate \($0.certificate) --tls-key \($0.key)" },
+        ]
+        return "lockstep store \(options.compactMap(\.self).joined(separator: " "))"
+    }
+
+    /// The lines of the installer that end it if the service could not read the files for TLS.
+    private var tlsCheck: String {
+        guard let tls else { return "" }
+        return """
+            for file in \(tls.certificate) \(tls.key); do
+                runuser -u \(service) -- test -r $file && continue
+                echo "The user \(service) cannot read $file. Put the file there, let that user read it, and install again." >&2
+                exit 1
+            done
+
+            """
+    }
 
     private var settings: String {
         """
@@ -52,7 +76,7 @@ struct HostFiles {
         [Service]
         Type=exec
         User=\(service)
-        ExecStart=\(program ?? "lockstep store --bind \(address.host) --kafka-port 9092 --password-file \(folder)/password")
+        ExecStart=\(program ?? storeCommand)
         Environment=LOCKSTEP_SETTINGS_FILE=\(folder)/settings
         StateDirectory=\(service)
         StateDirectoryMode=0700
@@ -88,7 +112,7 @@ struct HostFiles {
             exit 1
         fi
         getent passwd \(service) >/dev/null || useradd --system --user-group --home-dir /var/lib/\(service) \(service)
-        install -d -m 755 /etc/lockstep /etc/lockstep/\(cluster)
+        \(tlsCheck)install -d -m 755 /etc/lockstep /etc/lockstep/\(cluster)
         install -d -m 700 -o \(service) -g \(service) \(folder) /var/lib/\(service)
         install -m 600 -o \(service) -g \(service) authority.pem cluster.key node.key node.pem password settings \(folder)
         install -D -m 644 -t /etc/systemd/system \(service).service

@@ -33,7 +33,20 @@ struct SetupCommand: ParsableCommand {
             "How long the nodes keep all history, so that a mistake can be undone.", valueName: "duration"))
     var recoveryWindow: String?
 
+    @Flag(help: "Let the store keep its keys on disk, so that they need not fit into memory.")
+    var onDisk = false
+
+    @Option(
+        help: ArgumentHelp(
+            "The certificate chain for TLS at the store's ports, as a path on each host. It must name that host.",
+            valueName: "path"))
+    var tlsCertificate: String?
+
+    @Option(help: ArgumentHelp("The private key of that certificate, as a path on each host.", valueName: "path"))
+    var tlsKey: String?
+
     func validate() throws {
+        try validateStoreOptions()
         if let recoveryWindow, try Formats.duration.value(of: recoveryWindow) == .zero {
             throw ValidationError("--recovery-window must be positive.")
         }
@@ -51,6 +64,23 @@ struct SetupCommand: ParsableCommand {
         guard Set(hosts.map(\.name)).count == hosts.count, Set(hosts.map(\.address)).count == hosts.count else {
             throw ValidationError(
                 "Give each node a name and a host of its own. For one machine, use `lockstep store --nodes`.")
+        }
+    }
+
+    private func validateStoreOptions() throws {
+        guard program == nil || !onDisk && tlsCertificate == nil else {
+            throw ValidationError("--on-disk and --tls-certificate are options of the store. Leave out --program.")
+        }
+        guard (tlsCertificate == nil) == (tlsKey == nil) else {
+            throw ValidationError("Give both --tls-certificate and --tls-key.")
+        }
+        for path in [tlsCertificate, tlsKey].compactMap(\.self) {
+            // The path becomes a word of a systemd unit and of a shell script.
+            let isPlain = path.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "/._-".contains($0)) }
+            guard path.hasPrefix("/"), isPlain else {
+                throw ValidationError(
+                    "\"\(path)\" must be an absolute path of letters, digits, dots, hyphens and underscores.")
+            }
         }
     }
 
@@ -80,7 +110,8 @@ struct SetupCommand: ParsableCommand {
                 NodeIdentity(cluster: cluster, name: name), in: folder, valid: CertificateTerm.range(days: 365))
             let host = HostFiles(
                 cluster: cluster, name: name, address: address, seeds: hosts.map(\.address), program: program,
-                recoveryWindow: recoveryWindow)
+                recoveryWindow: recoveryWindow, isOnDisk: onDisk,
+                tls: tlsCertificate.flatMap { certificate in tlsKey.map { (certificate, $0) } })
             try Self.write(shared, to: folder)
             try Self.write(host.all, to: folder)
             for (key, file) in [

@@ -27,7 +27,7 @@ extension Session {
     /// Stores the batches of several requests together.
     func produce(_ requests: [ProduceRequest]) async throws -> [ProduceResponse] {
         var requests = requests
-        for place in requests.indices {
+        for place in requests.indices where requests[place].topicData.contains(where: { $0.topic.id != nil }) {
             for (index, topic) in try await resolve(requests[place].topicData.map(\.topic)).enumerated() {
                 requests[place].topicData[index].topic = topic
             }

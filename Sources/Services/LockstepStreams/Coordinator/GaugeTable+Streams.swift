@@ -15,6 +15,7 @@ extension NodeStatus.GaugeTable {
     static let streamTotals = NodeStatus.GaugeTable(
         "All streams", labels: [],
         columns: [
+            Column("lockstep_streams", heading: "Streams", help: "The streams, which Kafka calls topics."),
             Column(
                 "lockstep_stream_moving_partitions", heading: "Partitions to move",
                 help: "The partitions that have yet to move to another shard."),

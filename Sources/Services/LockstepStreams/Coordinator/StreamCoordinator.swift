@@ -83,15 +83,27 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting, ChecksBeforeCh
         _ name: String, partitions count: Int, _ settings: TopicSettings, shardCount: Int, isTrial: Bool
     ) throws {
         guard topics[name] == nil else { throw StreamError.streamExists(name) }
+        let topic = try newTopic(name, partitions: count, settings, shardCount: shardCount)
+        if !isTrial { add(topic) }
+    }
+
+    /// Returns a topic that would fit, beside the present topics or in place of the topic with its name.
+    private func newTopic(_ name: String, partitions count: Int, _ settings: TopicSettings, shardCount: Int) throws
+        -> Topic
+    {
         guard Topic.isValid(name) else { throw StreamError.invalidName(name) }
-        guard topics.count < LogLimits.streamsMax else {
+        guard topics.count < LogLimits.streamsMax || topics[name] != nil else {
             throw StreamError.limitReached("streams", limit: LogLimits.streamsMax)
         }
         var topic = Topic(
             name: name, number: nextStamp(), settings: settings, firstTurn: nextTurn, lastEarlierProducer: lastDeletion)
         try addPartitions(to: &topic, upTo: count, shardCount: shardCount)
-        guard !isTrial else { return }
-        nextTurn += count
+        return topic
+    }
+
+    private func add(_ topic: Topic) {
+        let name = topic.name
+        nextTurn += topic.homes.count
         save(topic)
         // These members would go on at the offsets of the deleted topic.
         for (group, _) in liveGroups where groups[group]?.deletedTopics?.contains(name) == true {
@@ -101,6 +113,35 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting, ChecksBeforeCh
         for (group, _) in liveGroups where current(group).isIncremental && current(group).subscribes(to: name) {
             change(group) { $0.reassign(partitions) }
         }
+    }
+
+    /// Returns the positions of all groups in a topic.
+    @Query distributed func positions(inTopic number: Int) -> [GroupPosition] {
+        positions[PositionKey.first(in: number)..<PositionKey.first(in: number + 1)].map(GroupPosition.init)
+    }
+
+    /// Deletes the topic with the name of a former topic, if there is one, and creates a topic like the former topic in the same update.
+    /// So no client can create an empty topic in between. The new partitions serve when they have been copied.
+    distributed func restore(_ former: Topic, positions: [GroupPosition], shardCount: Int) throws -> Topic {
+        let present = topics[former.name]
+        if let present, let consumer = actors.consumers(of: present.number).first {
+            throw StreamError.invalidSetting(
+                "The actor consumer \"\(consumer.key.name)\" would stop with the present topic \"\(former.name)\". Remove that consumer first."
+            )
+        }
+        // Nothing may fail after the deletion.
+        _ = try newTopic(former.name, partitions: former.homes.count, former.settings, shardCount: shardCount)
+        if let present { _ = try delete(present[0]) }
+        var topic = try newTopic(former.name, partitions: former.homes.count, former.settings, shardCount: shardCount)
+        topic.moved = Array(topic.homes.indices)
+        topic.formerCounts = former.formerCounts
+        add(topic)
+        for entry in positions where topic.homes.indices.contains(entry.key.partition) {
+            var position = entry.position
+            position.stamp = topic.number
+            set(position, for: PositionKey(topic[entry.key.partition].id, entry.key.group))
+        }
+        return try self.topic(of: topic[0])
     }
 
     distributed func grow(_ partition: PartitionAddress, to count: Int, shardCount: Int, isTrial: Bool) throws {
@@ -118,7 +159,8 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting, ChecksBeforeCh
             throw .invalidPartitionCount(count)
         }
         let added = topic.homes.count..<count
-        guard partitionCount + added.count <= LogLimits.partitionsMax else {
+        let otherCount = partitionCount - (topics[topic.name]?.homes.count ?? 0)
+        guard otherCount + count <= LogLimits.partitionsMax else {
             throw .limitReached("partitions", limit: LogLimits.partitionsMax)
         }
         for index in added { topic.homes.append(topic.home(of: index, among: shardCount)) }

@@ -44,7 +44,8 @@ struct StreamGauges {
         totals.add(
             [],
             values: [
-                Double(observations.misplacedCount.load(ordering: .relaxed)), Double(transactions.count),
+                Double(topics.count), Double(observations.misplacedCount.load(ordering: .relaxed)),
+                Double(transactions.count),
                 Double(age) / 1000,
             ])
         return [streamTable, groupTable, totals]

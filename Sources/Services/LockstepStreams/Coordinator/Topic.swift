@@ -21,7 +21,7 @@ package struct Topic: Codable, Sendable {
     /// The shard of each partition.
     package internal(set) var homes: [Int] = []
     var move: Move?
-    /// The partitions that have ever moved; nil for none. No shard may begin such a partition as an empty partition.
+    /// The partitions that have ever moved, or are copies from a backup; nil for none. No shard may begin such a partition as an empty partition.
     var moved: [Int]?
     /// The turn of the first partition, in the order in which the shards take partitions.
     let firstTurn: Int

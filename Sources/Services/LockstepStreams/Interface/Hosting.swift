@@ -14,6 +14,22 @@ extension Node {
         _ name: String = Streams.defaultName, shards: Int = 1, replicas: Int? = nil,
         options: GroupOptions = GroupOptions(durability: .everyMember)
     ) async throws -> Streams {
+        let observations = NodeObservations()
+        let streams = try await hostStreams(name, shards: shards, replicas: replicas, options: options, observations)
+        Task.detached { await Maintenance(streams: streams, node: self, observations: observations).run() }
+        return streams
+    }
+
+    /// Hosts the default streams without their maintenance, so that no partition is compacted or moved while it is read.
+    package func streamsAtRest() async throws -> Streams {
+        try await hostStreams(
+            Streams.defaultName, shards: 1, replicas: nil, options: GroupOptions(durability: .everyMember),
+            NodeObservations())
+    }
+
+    private func hostStreams(
+        _ name: String, shards: Int, replicas: Int?, options: GroupOptions, _ observations: NodeObservations
+    ) async throws -> Streams {
         // At the limits of memory and disk, operators must still be able to free space, consumers to read, and transactions to end.
         func allowing(_ methods: String...) -> GroupOptions {
             var options = options
@@ -31,13 +47,10 @@ extension Node {
             options: allowing(
                 "adopt", "clean", "discard", "drop", "follow", "interruptCleaners", "removeRecords", "trim", "write")
         ) { StreamShard(actorSystem: $0) }
-        let observations = NodeObservations()
         let coordinator = try await host(Streams.coordinatorGroup(of: name), options: coordinatorOptions) {
             StreamCoordinator(actorSystem: $0, observations)
         }
-        let streams = Streams(name, PartitionRouter(coordinator, sharded.shards), replicaCount: replicas, on: self)
-        Task.detached { await Maintenance(streams: streams, node: self, observations: observations).run() }
-        return streams
+        return Streams(name, PartitionRouter(coordinator, sharded.shards), replicaCount: replicas, on: self)
     }
 }
 

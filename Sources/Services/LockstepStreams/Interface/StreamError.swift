@@ -121,7 +121,7 @@ public enum StreamError: Error, Codable, Sendable, Hashable, CustomStringConvert
         case .ambiguousName(let name):
             "The name \"\(name)\" is in use with another Unicode normalization. Spell it alike in all programs."
         case .partitionNotRestored(let index, let stream):
-            "Partition \(index) of \"\(stream)\" has moved between the backups of the nodes. Restore backups of one moment, or delete the stream."
+            "Partition \(index) of \"\(stream)\" is not restored. Let `lockstep undo` finish, or restore backups of one moment, or delete the stream."
         case .noteTooLong: "The metadata of a position may have at most 4,096 bytes."
         case .limitReached(let things, let limit):
             "The limit of \(limit) \(things) is reached. Remove some of them."

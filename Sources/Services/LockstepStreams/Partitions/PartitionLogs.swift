@@ -242,7 +242,10 @@ struct PartitionLogs {
             partition.end = try RecordBatch(batch.bytes).endOffset
             insert(batch, at: BatchKey(id, end: partition.end), &partition)
         }
-        for (key, producer) in zip(copy.producerKeys, copy.producers) { producers[key] = producer }
+        for (key, producer) in zip(copy.producerKeys, copy.producers) {
+            // A restored partition has another ID than its original.
+            producers[ProducerKey(partition: id, number: key.number, name: key.name)] = producer
+        }
         guard let whole = copy.partition else { return }
         // This shard may have batches that the source's retention has removed since.
         let byteCount = exchange(&partition, with: whole).byteCount

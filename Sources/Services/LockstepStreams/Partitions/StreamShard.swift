@@ -322,11 +322,22 @@ distributed actor StreamShard: ClientAware, ChecksBeforeChanging {
         -> PartitionCopy
     {
         try checkMove(of: target)
-        guard let partition = logs.partitions[target.id], offset <= partition.end else { throw Retry.later }
-        var copy = PartitionCopy(of: target.id, after: offset, in: logs.batches)
+        return try copy(target.id, after: offset, from: producer, endingIn: .sealed)
+    }
+
+    /// Returns a part of a partition. Only a partition in some phase has a last part.
+    private func copy(
+        _ id: PartitionID, after offset: Int, from producer: ProducerKey?, endingIn phase: Partition.Phase
+    )
+        throws(Retry) -> PartitionCopy
+    {
+        guard let partition = logs.partitions[id], partition.phase != .arriving, offset <= partition.end else {
+            throw .later
+        }
+        var copy = PartitionCopy(of: id, after: offset, in: logs.batches)
         copy.sourceEnd = partition.end
-        if copy.isAtEnd, partition.phase == .sealed {
-            copy.add(logs.producers[ProducerKey.all(of: target.id, from: producer)], finishingWith: partition)
+        if copy.isAtEnd, partition.phase == phase {
+            copy.add(logs.producers[ProducerKey.all(of: id, from: producer)], finishingWith: partition)
         }
         return copy
     }
@@ -361,6 +372,34 @@ distributed actor StreamShard: ClientAware, ChecksBeforeChanging {
         _ = try results(for: targets, count: 0) { _, _, _ in }
         guard targets.compactMap({ logs.partitions[$0.id]?.writersWaitUntil }).allSatisfy({ $0 <= max(time, now) })
         else { throw Retry.later }
+    }
+
+    // MARK: - Restoring
+
+    /// Returns a part of a partition that nothing writes or compacts, as ``copy(_:after:from:)`` does.
+    @Query distributed func export(_ id: PartitionID, after offset: Int, from producer: ProducerKey?) throws
+        -> PartitionCopy
+    {
+        try copy(id, after: offset, from: producer, endingIn: .serving)
+    }
+
+    /// Takes the next part of a partition of a restored topic. After the last part, the partition serves.
+    ///
+    /// - Returns: The offset after which this shard needs batches, as the result's `end`.
+    distributed func restore(_ copy: PartitionCopy, of target: PartitionTarget) throws -> PartitionResult {
+        guard try topic(of: target).hasMoved(target.id.index), discarded[target.id] == nil else { throw Retry.later }
+        var partition = logs.partitions[target.id] ?? Partition(phase: .arriving)
+        if partition.phase == .arriving, copy.offset == partition.end {
+            if copy.partition != nil { try setAlarm(of: target.id.stream, by: now) }
+            try logs.receive(copy, of: target.id, &partition)
+            // The later batches of all producers are gone.
+            partition.restoreTime = now
+            partition.nextProducerToCheck = nil
+            logs.partitions[target.id] = partition
+        }
+        var result = PartitionResult()
+        result.end = partition.end
+        return result
     }
 
     #if DEBUG

@@ -1,10 +1,17 @@
 import LockstepLog
 import LockstepProtocol
 import Logging
+import Synchronization
 
 extension Incarnation {
     /// Logs an operator's order with its author, and carries it out. For a drain, it only takes this node out of the voters.
     func answer(_ order: AdminCommand, of author: String) async -> AdminCommand.Answer {
+        if case .inquire(let inquiry) = order {
+            guard let report = await monitor.withLock(\.value)?.answer(inquiry) else {
+                return AdminCommand.Answer(refusal: "The node is joining or leaving its cluster. Try again.")
+            }
+            return AdminCommand.Answer(report: report)
+        }
         let view = membership.view
         var metadata: Logger.Metadata = ["order": "\(order)", "author": "\(author)"]
         if order != .listMembers { logger.notice("an operator gives an order", metadata: metadata) }
@@ -35,7 +42,7 @@ extension Incarnation {
         case .revoke(let name, let isForced):
             if !isForced { try denialKeeper.checkIsKnown(name) }
             try await denialKeeper.revoke(name, by: timeout.deadline)
-        case .listMembers, .listDenials: break
+        case .listMembers, .listDenials, .inquire: break
         case .keep(let group, let member): try await keepReplica(of: GroupID(group), on: member, within: timeout)
         case .delete(let group): try await deleteExisting(GroupID(group))
         }

@@ -20,6 +20,8 @@ final class Incarnation: Sendable {
     let memoryWatch: MemoryWatch?
     let clientServer = Mutex<ClientServer?>(nil)
     let mirrorService = Mutex<(any MirrorService)?>(nil)
+    /// The monitor of the node, which keeps this incarnation.
+    let monitor = Mutex(NodeMonitor.Reference())
     /// The reason why the node has left without the poller.
     private let abandonment = Mutex<LockstepError?>(nil)
     /// Answered when leaving no longer has to wait for the poller.

@@ -59,28 +59,13 @@ final class NodeLifecycle: Sendable {
     /// Serves the node's status to other processes on this host, and accepts their commands.
     private func serveHost() {
         let address = StatusAddress(cluster: configuration.cluster, node: configuration.name)
-        let statuses = [false, true].map { hashingState in
-            HostServer.Service(at: hashingState ? address.hashes : address.text) { [self] socket in
+        let inquiries = Inquiry.allCases.map { inquiry in
+            HostServer.Service(at: address.address(of: inquiry)) { [monitor] socket in
                 // Nothing is read, so that no process can harm the node by sending data.
-                // Without an answer, the command reports `noAnswer`.
-                guard let bytes = try? WireWriter.bytes(of: await incarnation.status(hashingState: hashingState)) else {
-                    return
-                }
-                await StatusMessage.send(bytes, to: socket)
+                if let bytes = await monitor.answer(inquiry) { await StatusMessage.send(bytes, to: socket) }
             }
         }
-        let orders = HostServer.Service(at: address.orders) { [self] in await serveOrder(on: $0) }
-        let problems = HostServer.Service(at: address.problems) { [monitor] socket in
-            // Without an answer, the command reports `noAnswer`.
-            guard let bytes = try? WireWriter.bytes(of: await monitor.report().problems) else { return }
-            await StatusMessage.send(bytes, to: socket)
-        }
-        let document = HostServer.Service(at: address.document) { [monitor] socket in
-            // Without an answer, the command reports `noAnswer`.
-            guard let text = try? StatusDocument(await monitor.report()).encoded() else { return }
-            await StatusMessage.send(WireWriter.bytes(ofPlain: text), to: socket)
-        }
-        let services = statuses + [orders, problems, document]
+        let services = inquiries + [HostServer.Service(at: address.orders) { [self] in await serveOrder(on: $0) }]
         do {
             let server = try HostServer(services)
             hostServer.withLock { $0 = server }

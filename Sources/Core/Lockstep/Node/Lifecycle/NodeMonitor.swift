@@ -10,6 +10,8 @@ package actor NodeMonitor {
     private static let freshness: Int64 = 200_000_000
     private static let second: Int64 = 1_000_000_000
 
+    struct Reference { weak var value: NodeMonitor? }
+
     private struct Subject {
         var incarnation: Incarnation?
         var progress: JoinProgress?
@@ -17,6 +19,8 @@ package actor NodeMonitor {
         var joinFailure: String?
         /// The ports for clients that an outage has closed.
         var closedPorts: [NodeAddress] = []
+        /// The connections at each port for the clients of another system, by the name of that system.
+        var portClients: [String: Int] = [:]
         var isLeaving = false
         var port: (any MonitoringPort)?
         var services: [HostServer.Service] = []
@@ -68,10 +72,15 @@ package actor NodeMonitor {
         }
     }
 
+    nonisolated func noteClients(_ change: Int, of system: String) {
+        subject.withLock { $0.portClients[system, default: 0] += change }
+    }
+
     /// The reason why the members do not admit this node yet: its quarantine, its failed probation, or a member that it does not reach.
     nonisolated var keptOut: String? { subject.withLock { $0.progress?.keptOut } }
 
     nonisolated func follow(_ incarnation: Incarnation) {
+        incarnation.monitor.withLock { $0.value = self }
         subject.withLock {
             $0.incarnation = incarnation
             $0.progress = nil
@@ -126,6 +135,17 @@ package actor NodeMonitor {
         return await task.value
     }
 
+    /// Returns the encoded answer to an inquiry; nil if the node cannot answer, which the asker reports as `noAnswer`.
+    nonisolated func answer(_ inquiry: Inquiry) async -> [UInt8]? {
+        switch inquiry {
+        case .status, .hashes:
+            guard let incarnation = subject.withLock({ $0.incarnation }) else { return nil }
+            return try? WireWriter.bytes(of: await incarnation.status(hashingState: inquiry == .hashes))
+        case .problems: return try? WireWriter.bytes(of: await report().problems)
+        case .document: return try? WireWriter.bytes(of: StatusDocument(await report()).encoded())
+        }
+    }
+
     private func read() async -> NodeReport {
         var report = NodeReport(
             cluster: configuration.cluster, node: configuration.name, expected: configuration.expecting)
@@ -133,6 +153,7 @@ package actor NodeMonitor {
         report.isLeaving = subject.withLock { $0.isLeaving }
         report.seeds = configuration.seeds
         report.isKeptOut = keptOut != nil
+        report.portClients = subject.withLock { $0.portClients }
         report.closedPort = subject.withLock { $0.closedPorts.first }
         if let incarnation = subject.withLock({ $0.incarnation }) {
             report.exclusions = incarnation.membership.feed.exclusions.withLock { $0 }

@@ -44,6 +44,11 @@ public struct OutageWatch: Sendable {
         return true
     }
 
+    /// Counts connections of another system's clients in or out, for `lockstep status`.
+    package func noteClients(_ change: Int, of system: String) {
+        node.lifecycle.monitor.noteClients(change, of: system)
+    }
+
     /// Keeps the node from being ready while one of its ports is closed.
     public func notePort(_ address: NodeAddress, isClosed: Bool) {
         node.lifecycle.monitor.notePort(address, isClosed: isClosed)

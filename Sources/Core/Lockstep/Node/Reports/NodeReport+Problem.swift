@@ -23,15 +23,6 @@ extension NodeReport {
             Check the disk, the network and the processor quota of that node. It returns by itself, and a restart does not shorten the \
             wait: see docs/operating/slow-members.md.
             """
-
-        /// Asks a node of this host and user; it blocks until there is an answer.
-        package static func all(at address: StatusAddress) throws(LockstepError) -> [Problem] {
-            do {
-                return try WireReader.value(in: StatusMessage.ask(at: address.problems))
-            } catch {
-                throw StatusMessage.noAnswer(of: address, error)
-            }
-        }
     }
 }
 

@@ -56,6 +56,8 @@ public struct NodeReport: Sendable {
     var obstacle: String?
     /// A port for clients that the node has closed in an outage, and has not opened again.
     var closedPort: NodeAddress?
+    /// The connections at each port for the clients of another system, by the name of that system.
+    var portClients: [String: Int] = [:]
     /// True while this node is in quarantine, has failed its probation, or does not reach a member to join. ``notReady`` has the reason.
     public internal(set) var isKeptOut = false
     /// The other nodes that were put in quarantine, and have not returned.

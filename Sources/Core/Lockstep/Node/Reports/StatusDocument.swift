@@ -10,6 +10,7 @@ package struct StatusDocument: Encodable {
     private let notReady: String?
     private let view: UInt64?
     private let clients: Int
+    private let portClients: [String: Int]
     private let problems: [NodeReport.Problem]
     private let tolerance: Tolerance?
     private let voters: [String]
@@ -44,6 +45,7 @@ package struct StatusDocument: Encodable {
         locks = report.locks
         gauges = report.groups.flatMap { group in group.replica.gauges.map { Gauges(group: group.name, table: $0) } }
         clients = report.resources.first { $0.kind == .clientConnections }?.used ?? 0
+        portClients = report.portClients
         tolerance = report.tolerance.map { Tolerance(failures: $0.failures, limitingGroup: $0.limitingGroup?.name) }
         members = report.members.map { member in
             Member(
@@ -78,15 +80,6 @@ package struct StatusDocument: Encodable {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         return String(decoding: try encoder.encode(self), as: UTF8.self) + "\n"
-    }
-
-    /// Asks a node of this host and user for its encoded document. It blocks until there is an answer.
-    package static func encoded(at address: StatusAddress) throws(LockstepError) -> String {
-        do {
-            return try WireReader.value(in: StatusMessage.ask(at: address.document))
-        } catch {
-            throw StatusMessage.noAnswer(of: address, error)
-        }
     }
 
     private struct Tolerance: Encodable {
