@@ -26,15 +26,6 @@ SMALL_FILES = 2000
 KEYS = 50_000
 
 
-class BuiltStore(KafkaStore):
-    def __init__(self, program, *options):
-        super().__init__("--files-size=64GiB", *options)
-        self.program = program
-
-    def command(self, node):
-        return [self.program, *super().command(node)[1:]]
-
-
 def rate(count, step, finish=lambda: None):
     start = time.monotonic()
     for number in range(count):
@@ -103,8 +94,8 @@ def main():
         (measure_keys, LOCKSTEP, 0.4),
     ]:
         figures = collections.defaultdict(lambda: collections.defaultdict(list))
-        for side, words in options.pairs * [("memory", [reference]), ("disk", [LOCKSTEP, "--on-disk"])]:
-            with BuiltStore(*words) as store:
+        for side, program, words in options.pairs * [("memory", reference, []), ("disk", LOCKSTEP, ["--on-disk"])]:
+            with KafkaStore("--files-size=64GiB", *words, program=program) as store:
                 for name, figure in measure(store, options.megabytes):
                     figures[name][side].append(figure)
         for name, sides in figures.items():

@@ -99,6 +99,9 @@ package struct DatabaseFile: Sendable, Hashable, Codable {
             result.bytes += piece.count
         }
 
+        /// Lets the disk begin to write the contents, so that the ``finish()`` of several files shares one wait.
+        package func startWriteback() throws(LogError) { try file?.startWriteback() }
+
         /// Makes the contents durable. The name becomes durable with the next layer that is finished.
         package func finish() throws(LogError) { try file.take()?.sync() }
     }

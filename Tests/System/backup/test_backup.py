@@ -216,11 +216,6 @@ def test_a_restored_group_that_is_not_hosted_survives_the_loss_of_a_node():
 
 
 class UpgradedStore(WindowStore):
-    program = LOCKSTEP
-
-    def command(self, node):
-        return [self.program, *super().command(node)[1:]]
-
     def use_next_release(self):
         """Takes a copy of the command whose build ID differs."""
         content = bytearray(Path(LOCKSTEP).read_bytes())

@@ -40,6 +40,11 @@ def mounted(store):
         subprocess.run(["fusermount3", "-uzq", folder])
 
 
+def result(futures):
+    [future] = futures.values()
+    return future.result(60)
+
+
 def records(store, topic, partitions=1):
     return sorted((record.partition(), record.offset(), record.value()) for record in topics.read(store, topic, partitions))
 
@@ -89,14 +94,14 @@ def test_a_topic_goes_back_with_its_offsets_and_positions_and_without_its_open_t
                 producer.produce("orders", os.urandom(50_000), partition=number % 3)
             producer.flush(60)
             end(60)
-        tools.delete_records([confluent.TopicPartition("orders", 0, 4)]).popitem()[1].result(60)
+        result(tools.delete_records([confluent.TopicPartition("orders", 0, 4)]))
         with contextlib.closing(confluent.Consumer(topics.settings(store, group_id="billing"))) as group:
             group.commit(offsets=[confluent.TopicPartition("orders", 1, 7)], asynchronous=False)
         before, time_before = records(store, "orders", 3), moment()
         assert len(before) == 56
         producer.commit_transaction(60)
         if mistake == "deletion":
-            tools.delete_topics(["orders"])["orders"].result(60)
+            result(tools.delete_topics(["orders"]))
         topics.write(store, "other", [("key", "later")])
         store.back_up("backup")
         with pytest.raises(AssertionError, match="absent"):
@@ -108,7 +113,7 @@ def test_a_topic_goes_back_with_its_offsets_and_positions_and_without_its_open_t
         assert [record for record in records(store, "orders", 3) if record[2] != b"next"] == before
         with contextlib.closing(confluent.Consumer(topics.settings(store, group_id="billing"))) as group:
             assert group.committed([confluent.TopicPartition("orders", 1)], 60)[0].offset == 7
-        settings = tools.describe_configs([admin.ConfigResource("topic", "orders")]).popitem()[1].result(60)
+        settings = result(tools.describe_configs([admin.ConfigResource("topic", "orders")]))
         assert (settings["retention.ms"].value, records(store, "other")) == ("86400000", [(0, 0, b"later")])
 
 

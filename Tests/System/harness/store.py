@@ -28,7 +28,8 @@ class Store(contextlib.AbstractContextManager):
     `processes` has the process of each node. A test may add other processes under names of its own, and they end with the store.
     """
 
-    def __init__(self, *options, password=None, nodes=NODES):
+    def __init__(self, *options, password=None, nodes=NODES, program=LOCKSTEP):
+        self.program = program
         self.options = list(options)
         self.password = password
         self.nodes = nodes
@@ -57,7 +58,7 @@ class Store(contextlib.AbstractContextManager):
         return self.folder / str(name)
 
     def command(self, node):
-        return [LOCKSTEP, "store", "--data", self.path(node), "--port", self.ports[node], *self.options]
+        return [self.program, "store", "--data", self.path(node), "--port", self.ports[node], *self.options]
 
     def settings(self, node):
         settings = {"LOCKSTEP_CLUSTER": self.cluster, "LOCKSTEP_NAME": f"node-{node}", "LOCKSTEP_EXPECTING": str(len(self.nodes))}
@@ -97,8 +98,8 @@ class Store(contextlib.AbstractContextManager):
 class KafkaStore(Store):
     """A store with a Kafka port on each node. `brokers` has the addresses of these ports."""
 
-    def __init__(self, *options, password=None, nodes=NODES):
-        super().__init__(*options, password=password, nodes=nodes)
+    def __init__(self, *options, **further):
+        super().__init__(*options, **further)
         # Ports that are drawn together cannot overlap.
         ports = free_ports(2 * len(self.nodes))
         self.ports = ports[: len(self.nodes)]
@@ -115,7 +116,7 @@ class KafkaStore(Store):
 
 def start_mount(store, directory, *options):
     """Shows the files of a store in a directory, and returns the process of the mount once it serves."""
-    process = Process([LOCKSTEP, "mount", directory, "--cluster", store.cluster, *options])
+    process = Process([store.program, "mount", directory, "--cluster", store.cluster, *options])
     try:
         assert "shows the files" in process.stdout.readline(), "The mount has failed. It needs /dev/fuse and fusermount3."
     except BaseException:

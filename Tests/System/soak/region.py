@@ -77,6 +77,7 @@ class Region(contextlib.AbstractContextManager):
             run(f"mount -o loop {name}.image {name}")
             os.remove(f"{name}.image")
             Path(f"{name}.delay").write_text("0")
+            Path(f"{name}.syncs").touch()
         build_slow_sync("slow_sync")
 
     def target(self, node):
@@ -117,7 +118,7 @@ class Region(contextlib.AbstractContextManager):
         host = self.hosts[name]
         options = f"--data {name}/data --bind {host.address} --kafka-port 9092 --exact-shards 3 --kafka-shards 3 --on-disk --files-history 32MiB"
         options += f" --monitoring {host.address}:{MONITORING_PORT} --tls-certificate=port.pem --tls-key=port.key"
-        return host.command("./slow_sync", f"{name}.delay", "/dev/null", LOCKSTEP, "store", *options.split())
+        return host.command("./slow_sync", f"{name}.delay", f"{name}.syncs", LOCKSTEP, "store", *options.split())
 
     def end(self, *names, by=signal.SIGKILL):
         end_together([self.processes.pop(name) for name in names], by)
@@ -141,6 +142,9 @@ class Region(contextlib.AbstractContextManager):
         assert not ended, f"Processes have ended by themselves: {ended}"
         pages = {node: self.page(node, "/health/ready") for node in NODES}
         return {node: text for node, (code, text) in pages.items() if code != 200}
+
+    def sync_count(self, node):
+        return Path(f"{node}.syncs").stat().st_size
 
     def usage(self, name):
         """Returns the MiB of memory, the descriptors and the mappings of a process, and the MiB on its disk."""

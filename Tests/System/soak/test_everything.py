@@ -1,17 +1,19 @@
 """Causes one fault after the other under all loads. After each fault, every load must go on without an operator.
 
 Faults that end all nodes come only in the first fifth of the time, and at the end. In between, the first node and the mounts keep
-running, so that their memory, descriptors and disk show any leak. The logs are kept if the soak fails.
+running, so that their memory, descriptors and disk show any leak. The logs stay in the folder that the soak names.
 """
 
 import collections
 import os
 import random
+import re
 import shutil
 import signal
 import threading
 import time
 import traceback
+from pathlib import Path
 
 import pytest
 
@@ -92,6 +94,14 @@ class Faults:
         node = self.draw.choice(MORTALS)
         self.region.end(node)
         shutil.rmtree(f"{node}/data")
+        log = Path(f"{node}.log")
+        log_start, syncs, start = log.stat().st_size, self.region.sync_count(node), time.monotonic()
+        self.region.heal()
+        seconds = time.monotonic() - start
+        transfers = [line for line in log.read_bytes()[log_start:].decode(errors="replace").splitlines() if "a log has caught up" in line]
+        files, size = (sum(int(re.search(rf" {field}=(\d+)", line)[1]) for line in transfers) for field in ("files", "snapshot-bytes"))
+        syncs = self.region.sync_count(node) - syncs
+        print(f"    {node} has recovered in {seconds:.0f} s: {len(transfers)} transfers, {files} files, {size >> 20} MiB, {syncs} syncs")
 
     def full_disk(self):
         node = self.draw.choice(MORTALS)
@@ -177,12 +187,15 @@ class Soak:
         self.region.heal()
         self.wait_for_loads()
 
-    def run(self, seconds):
+    def start_loads(self):
         self.region.heal()
         write_archive()
         for load in LOADS:
             threading.Thread(target=self.drive, args=[load], daemon=True).start()
         self.wait_for_loads()
+
+    def run(self, seconds):
+        self.start_loads()
         faults = Faults(self.region, self.draw)
         start = time.monotonic()
         samples = []
@@ -213,3 +226,17 @@ def test_every_load_goes_on_after_every_fault(option, size, tmp_path):
     print(f"The logs are in {tmp_path}.")
     with Region() as region:
         Soak(region, option("seed", 1)).run(60 * size("minutes", short=1, long=5))
+
+
+def test_every_load_goes_on_while_one_disk_after_the_other_is_lost(option, size, tmp_path):
+    """Shows whether a recovery gets slower as the store ages. The figures are printed, because they depend on the machine."""
+    os.chdir(tmp_path)
+    print(f"The logs are in {tmp_path}.")
+    with Region() as region:
+        soak = Soak(region, option("seed", 1))
+        soak.start_loads()
+        faults = Faults(region, soak.draw)
+        end = time.monotonic() + 60 * size("minutes", short=1, long=5)
+        while time.monotonic() < end:
+            soak.cause(faults.lost_disk)
+            time.sleep(30)

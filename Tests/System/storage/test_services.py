@@ -55,6 +55,37 @@ def test_gigabytes_outlive_kills_a_lost_disk_and_a_restore_in_little_memory(size
         store.check(share)
 
 
+@pytest.mark.parametrize("kind", ["list", "stream"])
+def test_a_queue_of_gigabytes_is_filled_and_drained_in_little_memory(kind, size):
+    megabytes = range(size("keys", short=50_000, long=200_000) // EACH)
+
+    def fill(call, megabyte):
+        if kind == "list":
+            return call("RPUSH", "jobs", *map(noise, numbers(megabyte)))
+        call.send(*(["XADD", "jobs", number + 1, "job", noise(number)] for number in numbers(megabyte)))
+        return [call.read() for _ in numbers(megabyte)]
+
+    def drain(call):
+        if kind == "list":
+            return call("LPOP", "jobs", EACH)
+        entries = call("XRANGE", "jobs", "-", "+", "COUNT", EACH)
+        assert call("XDEL", "jobs", *(name for name, _ in entries)) == EACH
+        return [job for _, (_, job) in entries]
+
+    with DiskStore() as store:
+        call = store.connect(0)
+        for megabyte in megabytes:
+            fill(call, megabyte)
+        peak_of_filling = store.peak()
+        store.restart()
+        call = store.connect(1)
+        for megabyte in megabytes:
+            assert drain(call) == list(map(noise, numbers(megabyte)))
+        assert call("LLEN" if kind == "list" else "XLEN", "jobs") == 0
+        print(f"A {kind} of {len(megabytes)} MB: peaks of {peak_of_filling // MB} MB for filling and {store.peak() // MB} MB for draining")
+        assert max(peak_of_filling, store.peak()) < CONTAINER
+
+
 def test_a_newcomer_catches_up_with_a_writer_that_never_pauses():
     with DiskStore() as store:
         store.write_keys(range(600))

@@ -12,7 +12,10 @@ import pytest
 
 from harness.disturbance import Clients, disturb
 from harness.namespaces import Network
-from harness.store import NODES, Store
+from harness.processes import run_lockstep
+from harness.resp import Error
+from harness.store import KILLS, NODES, Store, victims_of
+from harness.waiting import repeating, until
 
 PEER_PORT = 7400
 
@@ -86,3 +89,36 @@ def test_the_history_is_linearizable_under_faults(kind, shards, seconds, seed, o
         print(f"{clients.history}; {dict(caused)}")
         clients.history.check(store.connect(0), evidence=tmp_path / "history.log")
         assert clients.history.known_count >= 100, "The clients have made no progress."
+
+
+def test_commands_about_all_keys_see_one_moment_under_faults(option, size):
+    """One client sets keys of all shards at once and flushes them again, so every other client must find all of them or none."""
+    keys = [f"key {number}" for number in range(64)]
+    draw = random.Random(option("seed", 1))
+    counts = collections.Counter()
+
+    def ask(*words):
+        """Returns None if a fault has taken the reply."""
+        with contextlib.suppress(OSError), contextlib.closing(store.connect(random.choice(NODES))) as call:
+            reply = call(*words)
+            return None if isinstance(reply, Error) else reply
+
+    def write():
+        ask("MSET", *(word for key in keys for word in (key, 1)))
+        ask(random.choice(["FLUSHALL", "FLUSHDB"]))
+
+    def read():
+        names, values = ask("KEYS", "*"), ask("MGET", *keys)
+        counts.update([ask("DBSIZE"), None if names is None else len(names), None if values is None else values.count(b"1")])
+
+    with Store("--exact-shards=4") as store, repeating(write, pause=0.002), repeating(read, pause=0.002):
+        deadline = time.monotonic() + size("seconds", short=15, long=45)
+        while time.monotonic() < deadline:
+            if (fault := draw.choice([*KILLS, "resize"])) == "resize":
+                run_lockstep(f"shards resize store --to {draw.randrange(2, 7)}", settings=store.settings(0), timeout=120)
+            store.kill(*victims_of(fault, draw.choice(NODES)))
+            store.start_all()
+            full_reads = counts[len(keys)]
+            until(lambda full_reads=full_reads: counts[len(keys)] > full_reads + 3, f"the clients go on after the fault `{fault}`")
+    print(dict(counts))
+    assert set(counts) - {None} == {0, len(keys)}

@@ -2,6 +2,7 @@
 
 import itertools
 import random
+import re
 import subprocess
 import sys
 import time
@@ -218,6 +219,25 @@ def test_an_import_follows_random_commands_through_deaths_without_a_second_dump(
         assert b"sync_full:2\r" in primary("INFO", "stats")
         assert "differs" not in command(store, *source(primary), "--cutover")
         assert contents(store.connect(0)) == contents(primary)
+
+
+def test_an_import_into_shards_writes_little_for_each_move_between_long_lists(valkey, processes):
+    moves = 5000
+
+    def written_bytes():
+        return max(int(re.search(r"wchar: (\d+)", Path(f"/proc/{store.processes[node].pid}/io").read_text())[1]) for node in NODES)
+
+    valkey("RPUSH", "wait", *(f"{number:0100}" for number in range(4 * moves)))
+    with Store("--exact-shards=4") as store:
+        follow(store, valkey, processes)
+        before = written_bytes()
+        for _ in range(moves):
+            valkey("RPOPLPUSH", "wait", "active")
+        assert valkey("WAIT", 1, 0) == 1
+        each = (written_bytes() - before) / moves
+        print(f"A node writes {each:.0f} bytes for each move.")
+        assert 0 < each <= 1000
+        assert contents(store.connect(1)) == contents(valkey)
 
 
 def test_nothing_expires_while_the_primary_may_renew_it_and_a_new_history_is_not_copied(start_peer, processes):

@@ -235,6 +235,7 @@ extension LogSession {
             // The next transfer loads the replica anew.
             throw StateInterruption.isNotReady
         }
+        let startTime = now()
         var snapshotBytes = 0
         switch part {
         case .snapshot:
@@ -275,10 +276,12 @@ extension LogSession {
             queued += count
         }
         guard case .end(end) = part else { throw Self.outOfPlace }
-        log.node.logger.info(
-            "a log has caught up",
+        // An operator who has replaced a disk wants to know where the time goes. A few entries are no news.
+        log.node.logger.log(
+            level: snapshotBytes > 0 ? .notice : .info, "a log has caught up",
             metadata: [
                 "group": "\(log.group)", "entries": "\(end.index - start.index)", "snapshot-bytes": "\(snapshotBytes)",
+                "files": "\(Set(log.reader.history.files).count)", "milliseconds": "\((now() - startTime) / 1_000_000)",
             ])
     }
 
@@ -365,11 +368,12 @@ extension LogSession {
             case .databaseFile(let name, let identity):
                 let writer = try DatabaseFile.Writer(named: name, identity: identity, in: log.node.store)
                 part = try chunks.readFrames(writer.append)
-                try writer.finish()
                 writers.append(writer)
                 files.append(writer.result)
-                try received.add(writer.result)
-            default: return (files, writers)
+                try received.add(writer)
+            default:
+                try received.finishFiles()
+                return (files, writers)
             }
         }
     }

@@ -8,9 +8,13 @@ struct ReceivedFiles {
     /// The size of the files for which the manifest is written once.
     private static let stepBytes = 32 << 20
 
+    /// The most files that are open and wait for their syncs.
+    private static let unfinishedMax = 64
+
     private let session: LogSession
     private let reused: [UInt64: DatabaseFile]
     private var unrecorded: [DatabaseFile] = []
+    private var unfinished: [DatabaseFile.Writer] = []
 
     /// Returns the identities of the largest files that earlier transfers may have left, whether they have ended or not.
     static func identities(in history: GroupHistory) -> Set<UInt64> {
@@ -45,10 +49,22 @@ struct ReceivedFiles {
 
     subscript(identity: UInt64) -> DatabaseFile? { reused[identity] }
 
-    /// Adds a finished file, whose writer must outlive this value. It blocks.
-    mutating func add(_ file: DatabaseFile) throws {
-        unrecorded.append(file)
+    /// Makes the contents of all added files durable. It blocks.
+    ///
+    /// A database gains small files with its age. If each were synced as it arrived, each would wait for a commit of the file system's
+    /// journal. This way the first sync commits the others too.
+    mutating func finishFiles() throws {
+        for writer in exchange(&unfinished, with: []) { try writer.finish() }
+    }
+
+    /// Adds a file that has all its bytes, and whose writer must outlive this value. It blocks.
+    mutating func add(_ writer: DatabaseFile.Writer) throws {
+        try writer.startWriteback()
+        unfinished.append(writer)
+        unrecorded.append(writer.result)
+        if unfinished.count == Self.unfinishedMax { try finishFiles() }
         guard unrecorded.bytes >= Self.stepBytes else { return }
+        try finishFiles()
         try session.log.node.store.disk.sync()
         try session.wait { [files = exchange(&unrecorded, with: [])] in
             $0.receivedFiles = ($0.receivedFiles ?? []) + files
