@@ -16,7 +16,7 @@ struct StatusCommand: ParsableCommand {
             The command asks the nodes that run on this host as this user. If there is none, it asks all members, which it finds by \
             LOCKSTEP_SEEDS and the credentials of an operator.
 
-            The exit code is 1 if no node runs, or if a node is still joining or does not answer.
+            The exit code is 1 if no node runs, if a node is still joining or does not answer, or if a store does not serve.
             """
     )
 
@@ -49,8 +49,9 @@ struct StatusCommand: ParsableCommand {
         var isComplete = true
         for (_, nodes) in Dictionary(grouping: routes, by: \.cluster).sorted(by: { $0.key < $1.key }) {
             // The loop below reports a node that does not answer.
-            let overview = json ? nil : try StoreOverview(documents: nodes.compactMap { try? $0.ask(.document) })
+            let overview = json ? nil : try StoreOverview(asking: nodes)
             if let overview { Terminal.writeLine(overview.text) }
+            if overview?.serves == false { isComplete = false }
             let showsGroups = overview == nil || groups || hash || methods
             for node in nodes where try !describe(node, showsGroups: showsGroups) { isComplete = false }
         }

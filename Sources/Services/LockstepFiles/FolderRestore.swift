@@ -12,7 +12,7 @@ extension Files {
         guard let name = names.popLast() else { return try await restore.replaceRoot() }
         let parent = Location(Location.root, Array(names.joined(separator: "/".utf8)))
         guard let former = try await past.attributes(of: path, followingLink: false) else {
-            throw LockstepError(.notExecuted, "\"\(path)\" did not exist at that moment. Check the path and the time.")
+            throw FileError(.notFound, Array(path.utf8))
         }
         guard let directory = try await tree.attributes(at: parent, follows: true) else {
             throw FileError(.notFound, parent.path)

@@ -87,6 +87,8 @@ final class Server {
     }
 
     private func applySettings() {
+        // An import announces no key, and its end is a change of the settings.
+        if settings.current.importer == nil { waiters.wakeAll() }
         let wereKnown = !exchange(&users, with: users(in: settings.current)).isEmpty
         for session in sessions.values { wereKnown ? session.applyRights() : session.logOut() }
         slowLog.threshold = Int(settings[.slowlogLogSlowerThan]).flatMap { $0 < 0 ? nil : $0 } ?? .max

@@ -2,6 +2,8 @@
 
 import contextlib
 import os
+import re
+import signal
 import subprocess
 import time
 
@@ -9,7 +11,8 @@ import confluent_kafka as confluent
 import pytest
 from confluent_kafka import admin
 
-from harness.processes import run_lockstep
+from harness.processes import end_together, run_lockstep
+from harness.programs import LOCKSTEP
 from harness.store import KafkaStore, start_mount
 from harness.waiting import until
 from streams import topics
@@ -80,6 +83,39 @@ def test_the_keys_go_back_and_the_topics_the_files_and_the_users_stay(options):
         assert (records(store, "payments"), (files / "report").read_text()) == ([(0, 0, b"paid")], "later")
 
 
+def test_the_status_and_the_doctor_show_an_interrupted_undo_until_it_is_run_again(processes):
+    with WindowStore(nodes=[0]) as store:
+        call = store.connect(0)
+        call("MSET", *range(20_000))
+        before = moment()
+        call("FLUSHALL")
+        store.back_up("backup")
+        command = [LOCKSTEP, "undo", store.path("backup"), "--until", before, "--keys", "--cluster", store.cluster]
+        undo = processes.start(command, {"TMPDIR": str(store.folder)}, log=store.path("undo.log"))
+        until(lambda: call("DEL", "absent") != 0, "the undo has begun", interval=0)
+        end_together([undo], by=signal.SIGINT)
+        assert "interrupted" in undo.output and not list(store.folder.glob("lockstep-*"))
+        until(lambda: "has not finished" in run_lockstep("status --cluster", store.cluster), "the status names the undo")
+        assert "has not finished" in run_lockstep("doctor --cluster", store.cluster, codes=(1, 2))
+        store.undo(before, "--keys")
+        until(lambda: "keys     10,000" in run_lockstep("status --cluster", store.cluster), "the status has the keys")
+        status = run_lockstep("status --cluster", store.cluster)
+        assert "has not finished" not in status and re.search(r"memory +[\d,]+ MiB of", status)
+
+
+def test_a_blocked_worker_gets_a_job_that_comes_back_without_asking_again():
+    with WindowStore(nodes=[0]) as store:
+        call, worker = store.connect(0), store.connect(0)
+        call("RPUSH", "jobs", "a")
+        before = moment()
+        call("DEL", "jobs")
+        store.back_up("backup")
+        # Without a notice, a blocked command is repeated only after ten seconds, and so would time out.
+        worker.send(("BLPOP", "jobs", 9.5))
+        store.undo(before, "--keys")
+        assert worker.read() == [b"jobs", b"a"]
+
+
 @pytest.mark.parametrize("mistake", ["deletion", "bad records"])
 def test_a_topic_goes_back_with_its_offsets_and_positions_and_without_its_open_transaction(mistake):
     with WindowStore("--kafka-shards=2") as store:
@@ -104,8 +140,12 @@ def test_a_topic_goes_back_with_its_offsets_and_positions_and_without_its_open_t
             result(tools.delete_topics(["orders"]))
         topics.write(store, "other", [("key", "later")])
         store.back_up("backup")
-        with pytest.raises(AssertionError, match="absent"):
+        with pytest.raises(AssertionError, match='"absent" did not exist at that moment'):
             store.undo(time_before, "--topic", "absent")
+        with pytest.raises(AssertionError, match="once for each part"):
+            store.undo(time_before, "--topic", "other", "--topic", "orders")
+        if mistake == "deletion":
+            assert run_lockstep("log find", store.path("backup"), "delete orders").split()[-2:] == ["delete(_:)", "orders"]
         store.undo(time_before, "--topic", "orders")
 
         assert not topics.write(store, "orders", [("key", "next")])
@@ -134,6 +174,7 @@ def test_a_folder_goes_back_with_its_links_holes_and_attributes_and_other_folder
         (reports / "new").write_text("oops")
         (files / "work/notes").write_text("later")
         store.back_up("backup")
+        assert re.findall(r"remove\(\S+ (\S+)", run_lockstep("log find", store.path("backup"), "remove")) == ["same", "deep"]
         with pytest.raises(AssertionError, match="did not exist at that moment"):
             store.undo(time_before, "--folder", "work/notes")
         store.undo(time_before, "--folder", "work/reports")

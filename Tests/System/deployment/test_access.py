@@ -92,6 +92,7 @@ def test_an_operator_on_another_host_sees_the_status_the_members_and_the_problem
     until(lambda: "keys     2\n" in alice("status"), "the status has the keys")
     status = alice("status")
     assert status.startswith('The store "shop" ') and "nodes    a, b, c" in status and "1 of Redis" in status
+    assert "A setting is wrong" not in alice("doctor", codes=(0, 1))
     assert "store/0" not in status and "StoreShard" in alice("status --groups")
     assert [line.split()[0] for line in alice("members").splitlines()[1:]] == ["a", "b", "c"]
     with refused("credentials of a client"):

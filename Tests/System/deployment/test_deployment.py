@@ -66,7 +66,8 @@ def test_the_unit_of_a_store_has_the_options_for_the_disk_and_for_tls(folder):
     run_lockstep(f"setup --cluster shop --out {folder}/files {options} a")
     assert f"/password {options}\n" in (folder / "files/nodes/a/lockstep-shop.service").read_text()
     subprocess.run(["sh", "-n", folder / "files/nodes/a/install"], check=True)
-    for refused in ["--on-disk --program /bin/shop", "--tls-key /etc/shop/port.key", "--tls-certificate port.pem --tls-key port.key"]:
+    unreadable = [f"--tls-certificate {place}port.pem --tls-key {place}port.key" for place in ["", "/home/ann/"]]
+    for refused in ["--on-disk --program /bin/shop", "--tls-key /etc/shop/port.key", *unreadable]:
         run_lockstep(f"setup --cluster shop --out {folder}/other {refused} a", codes=(os.EX_USAGE,))
 
 

@@ -169,3 +169,13 @@ def test_a_mount_of_the_past_shows_the_whole_tree_of_that_time_and_is_read_only(
     cluster.mount(f"--at=@{then}", at=past)
     assert (os.listdir(past), (past / "folder/a").read_text()) == (["folder"], "old")
     assert error_of((past / "b").touch) == errno.EROFS
+
+
+def test_a_writer_gets_the_space_of_removed_files_although_another_mount_is_paused(cluster):
+    cluster = cluster("--files-size=16MiB")
+    paused, writer = cluster.mount("--session-timeout=4s"), cluster.mount()
+    (paused / "file").touch()
+    with cluster.processes[paused].stopped():
+        for _ in range(12):
+            (writer / "file").write_bytes(bytes(8 << 20))
+            (writer / "file").unlink()

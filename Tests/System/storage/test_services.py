@@ -15,7 +15,7 @@ from harness.processes import run, run_lockstep
 from harness.programs import ROOT
 from harness.store import NODES
 from harness.waiting import repeating, until
-from storage.disk_store import CONTAINER, EACH, MB, DiskStore, file_bytes, noise
+from storage.disk_store import CONTAINER, EACH, MB, DiskStore, file_bytes, noise, numbers
 
 
 def test_gigabytes_outlive_kills_a_lost_disk_and_a_restore_in_little_memory(size):
@@ -84,6 +84,25 @@ def test_a_queue_of_gigabytes_is_filled_and_drained_in_little_memory(kind, size)
         assert call("LLEN" if kind == "list" else "XLEN", "jobs") == 0
         print(f"A {kind} of {len(megabytes)} MB: peaks of {peak_of_filling // MB} MB for filling and {store.peak() // MB} MB for draining")
         assert max(peak_of_filling, store.peak()) < CONTAINER
+
+
+def test_a_command_for_all_of_a_long_queue_is_refused_and_changes_nothing():
+    megabytes = 150
+    with DiskStore() as store:
+        call = store.connect(0)
+        for megabyte in range(megabytes):
+            call("RPUSH", "list", *map(noise, numbers(megabyte)))
+            call.send(*(["XADD", "stream", "*", "job", noise(number)] for number in numbers(megabyte)))
+            assert all(isinstance(call.read(), bytes) for _ in numbers(megabyte))
+        for group in ["idle", "busy"]:
+            call("XGROUP", "CREATE", "stream", group, 0)
+        for _ in range(megabytes):
+            assert len(call("XREADGROUP", "GROUP", "busy", "c", "COUNT", EACH, "STREAMS", "stream", ">")[0][1]) == EACH
+        commands = ["LPOP list 99999", "DUMP list", "SORT_RO list ALPHA LIMIT 0 1", "XREAD STREAMS stream 0"]
+        for command in [*commands, "XREADGROUP GROUP idle c STREAMS stream >", "XREADGROUP GROUP busy c STREAMS stream 0"]:
+            assert str(call(*command.split())).startswith("OOM"), command
+        assert (call("LLEN", "list"), call("XPENDING", "stream", "idle")[0]) == (megabytes * EACH, 0)
+        assert store.peak() < CONTAINER
 
 
 def test_a_newcomer_catches_up_with_a_writer_that_never_pauses():

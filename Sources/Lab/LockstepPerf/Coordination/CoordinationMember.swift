@@ -1,6 +1,7 @@
 import ArgumentParser
 import Glibc
 import Lockstep
+import LockstepConsole
 import LockstepProcessCluster
 
 /// A part of `lockstep-perf coordination` that the parent asks of a member.

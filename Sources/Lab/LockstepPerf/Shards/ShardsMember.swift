@@ -1,6 +1,7 @@
 import ArgumentParser
 import DequeModule
 import Glibc
+import LockstepConsole
 import LockstepProcessCluster
 @_spi(Services) import LockstepShards
 

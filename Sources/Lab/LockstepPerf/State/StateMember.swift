@@ -1,6 +1,7 @@
 import ArgumentParser
 import Glibc
 import Lockstep
+import LockstepConsole
 import LockstepProcessCluster
 import Logging
 

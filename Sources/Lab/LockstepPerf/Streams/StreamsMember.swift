@@ -1,6 +1,7 @@
 import ArgumentParser
 import Glibc
 import Lockstep
+import LockstepConsole
 import LockstepKafka
 import LockstepProcessCluster
 import LockstepStreams

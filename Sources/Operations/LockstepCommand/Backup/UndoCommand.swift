@@ -1,4 +1,5 @@
 import ArgumentParser
+import Glibc
 import Lockstep
 import LockstepBackup
 import LockstepConsole
@@ -36,11 +37,16 @@ struct UndoCommand: AsyncParsableCommand {
     @Flag(help: "Take all keys and functions back. Clients get READONLY or LOADING meanwhile.")
     var keys = false
 
-    @Option(help: ArgumentHelp("The topic to take back, with the positions of its consumer groups.", valueName: "name"))
-    var topic: String?
+    // Of a repeated option that is no array, the parser would silently keep the last.
+    @Option(
+        name: .customLong("topic"),
+        help: ArgumentHelp("The topic to take back, with the positions of its consumer groups.", valueName: "name"))
+    var topics: [String] = []
 
-    @Option(help: ArgumentHelp("The folder or file to take back, from the top of the files.", valueName: "path"))
-    var folder: String?
+    @Option(
+        name: .customLong("folder"),
+        help: ArgumentHelp("The folder or file to take back, from the top of the files.", valueName: "path"))
+    var folders: [String] = []
 
     @Flag(
         help:
@@ -52,17 +58,37 @@ struct UndoCommand: AsyncParsableCommand {
     var cluster: String?
 
     func validate() throws {
-        guard [keys, topic != nil, folder != nil].count(where: \.self) == 1 else {
-            throw ValidationError("Give one of --keys, --topic and --folder.")
+        guard (keys ? 1 : 0) + topics.count + folders.count == 1 else {
+            throw ValidationError("Give --keys, one --topic or one --folder. Run the command once for each part.")
         }
     }
 
     /// The name of the service that has the chosen part.
     private var service: String {
-        keys ? Namespace.defaultName : topic != nil ? Streams.defaultName : Files.defaultName
+        keys ? Namespace.defaultName : folders.isEmpty ? Streams.defaultName : Files.defaultName
     }
 
     func run() async throws {
+        // A cancelled task still removes its temporary folder.
+        let signals = ProgramSignals.sequence(SIGINT, SIGTERM)
+        let work = Task { try await undo() }
+        let watch = Task {
+            for await number in signals {
+                work.cancel()
+                // A second signal ends the command at once.
+                signal(number, SIG_DFL)
+            }
+        }
+        defer { watch.cancel() }
+        do {
+            try await work.value
+        } catch  where work.isCancelled {
+            let state = keys ? " Until then, the store may refuse its clients." : ""
+            throw ProgramFailure("The undo was interrupted. Run it again.\(state)")
+        }
+    }
+
+    private func undo() async throws {
         let source = try Backup(at: backup)
         let configuration = try ClientConfiguration.ofCommand("client", cluster: cluster)
         guard source.store.manifest.owner.cluster == configuration.cluster else {
@@ -97,6 +123,7 @@ struct UndoCommand: AsyncParsableCommand {
         logger.logLevel = .error
         var configuration = NodeConfiguration(
             cluster: owner.cluster, name: owner.node, expecting: 1, dataDirectory: data)
+        configuration.key = .secret((0..<32).map { _ in .random(in: .min ... .max) })
         configuration.stallTimeout = .seconds(120)
         let node = try await Node.join(configuration, logger: logger)
         var failure: (any Error)?
@@ -108,14 +135,23 @@ struct UndoCommand: AsyncParsableCommand {
 
     private func copy(from past: Node, scratch: String, to client: Client) async throws {
         let moment = until.map { "before \($0.text)" } ?? "at the end of the backup"
-        if let topic {
+        if let topic = topics.first {
             let streams = try await past.streamsAtRest()
             try await past.waitUntilReady()
+            guard try await streams.list().contains(where: { $0.name == topic }) else {
+                throw ProgramFailure(
+                    "The topic \"\(topic)\" did not exist at that moment. Check the name and the time.")
+            }
             try await client.streams().restore(topic, from: streams)
             Terminal.writeLine("The topic \"\(topic)\" and its consumer groups are as they were \(moment).")
-        } else if let folder {
+        } else if let folder = folders.first {
             let files = try await past.files()
             try await past.waitUntilReady()
+            guard try await files.attributes(of: folder, followingLink: false) != nil else {
+                throw ProgramFailure(
+                    "\"\(folder)\" did not exist at that moment. Check the time, and leave the mount point out of the path."
+                )
+            }
             let count = try await client.files().restore(folder, from: files)
             Terminal.writeLine("\"\(folder)\" is as it was \(moment), with \(count) files and folders.")
         } else {

@@ -26,7 +26,16 @@ extension Finding {
             for node in nodes { _ = try? node.ask(.problems) as [NodeReport.Problem] }
             usleep(250_000)
         }
-        return nodes.flatMap(ofNode)
+        return nodes.flatMap(ofNode) + ofStore(on: nodes)
+    }
+
+    private static func ofStore(on nodes: [OrderRoute]) -> [Finding] {
+        do {
+            guard let problem = try StoreOverview(asking: nodes)?.unfinishedImport else { return [] }
+            return [Finding(grade: .warning, fact: problem.text, fix: problem.advice)]
+        } catch {
+            return [.bad("A node's status cannot be read. \(error)", fix: "Use the command of the nodes' release.")]
+        }
     }
 
     private static func ofNode(_ node: OrderRoute) -> [Finding] {

@@ -6,7 +6,10 @@ extension Finding {
     static func ofSettings(_ settings: NodeSettings = NodeSettings()) -> [Finding] {
         guard !settings.isEmpty else { return [] }
         do {
-            let storage = try settings.configuration().dataDirectory.map { [ofDataDirectory($0)] } ?? []
+            // No node can run with issued credentials, so they are the settings of an operator or a client.
+            let isOfClient = (try? settings.clientConfiguration().key.loadForClient().grant) != nil
+            let directory = isOfClient ? nil : try settings.configuration().dataDirectory
+            let storage = directory.map { [ofDataDirectory($0)] } ?? []
             return settings.description.split(separator: "\n").map { .good("\($0).") } + storage
         } catch {
             return error.message.split(separator: "\n").map { .bad("A setting is wrong.", fix: String($0)) }

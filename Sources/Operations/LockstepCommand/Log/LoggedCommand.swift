@@ -8,6 +8,8 @@ struct LoggedCommand: CustomStringConvertible {
     private static let shownBytesMax = 128
 
     let words: [ByteString]
+    /// The database that was selected when the command's request began.
+    var database = 0
 
     /// Returns the commands of all requests in an argument of an update.
     static func all(in value: ExportedUpdate.Value) -> [LoggedCommand] {
@@ -15,7 +17,7 @@ struct LoggedCommand: CustomStringConvertible {
         case .list(let values): values.flatMap(all(in:))
         case .map(let pairs):
             if case .bytes(let bytes) = value["commands"], value["usesRESP3"] != nil {
-                CommandList(bytes: bytes).map(LoggedCommand.init(words:))
+                CommandList(bytes: bytes).map { LoggedCommand(words: $0, database: value["database"]?.number ?? 0) }
             } else {
                 pairs.flatMap { all(in: $0.value) }
             }
@@ -30,11 +32,14 @@ struct LoggedCommand: CustomStringConvertible {
             let needsQuotes = escaped.isEmpty || escaped.contains { " '\\".contains($0) }
             return needsQuotes ? "\"\(escaped)\"" : escaped
         }
-        return shown.joined(separator: " ") + (words.count > Self.shownWordsMax ? " ..." : "")
+        let command = shown.joined(separator: " ") + (words.count > Self.shownWordsMax ? " ..." : "")
+        return database == 0 ? command : "\(command) (after SELECT \(database))"
     }
 }
 
 extension ExportedUpdate.Value {
+    fileprivate var number: Int? { if case .scalar(let value) = self { Int("\(value)") } else { nil } }
+
     /// The value of a struct's field; nil if this is no struct with that field.
     fileprivate subscript(field: String) -> Self? {
         guard case .map(let pairs) = self else { return nil }

@@ -17,6 +17,9 @@ struct HostFiles {
     /// The paths of the files for TLS at the store's ports; nil for plain text.
     let tls: (certificate: String, key: String)?
 
+    /// The folders that `ProtectHome` and `PrivateTmp` of the unit hide from the service.
+    static let hiddenFolders = ["/home/", "/root/", "/run/user/", "/tmp/", "/var/tmp/"]
+
     /// The texts by the names of their files.
     var all: [String: String] { ["settings": settings, "\(service).service": unit, "install": installer] }
 
@@ -38,7 +41,7 @@ struct HostFiles {
         return """
             for file in \(tls.certificate) \(tls.key); do
                 runuser -u \(service) -- test -r $file && continue
-                echo "The user \(service) cannot read $file. Put the file there, let that user read it, and install again." >&2
+                echo "The user \(service) cannot read $file. Put the file there, run 'chown \(service) $file', and install again." >&2
                 exit 1
             done
 

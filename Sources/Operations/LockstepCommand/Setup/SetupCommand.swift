@@ -81,6 +81,10 @@ struct SetupCommand: ParsableCommand {
                 throw ValidationError(
                     "\"\(path)\" must be an absolute path of letters, digits, dots, hyphens and underscores.")
             }
+            if let hidden = HostFiles.hiddenFolders.first(where: path.hasPrefix) {
+                throw ValidationError(
+                    "The service cannot see \(hidden). Put \"\(path)\" elsewhere, such as below /etc/ssl.")
+            }
         }
     }
 

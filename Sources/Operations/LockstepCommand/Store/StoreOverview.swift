@@ -56,8 +56,9 @@ struct StoreOverview {
     /// The node that has the latest view.
     private let latest: Node
 
-    /// Joins the answers of one cluster's nodes. Returns nil unless the cluster is a store.
-    init?(documents: [String]) throws {
+    /// Asks the nodes of one cluster, and leaves out those that do not answer. Returns nil unless the cluster is a store.
+    init?(asking routes: [OrderRoute]) throws {
+        let documents: [String] = routes.compactMap { try? $0.ask(.document) }
         nodes = try documents.map { try JSONDecoder().decode(Node.self, from: Data($0.utf8)) }
         let isStore = nodes.contains { $0.groups.contains { $0.name == Self.firstShard } }
         guard isStore, let latest = nodes.max(by: { ($0.view ?? 0) < ($1.view ?? 0) }) else { return nil }
@@ -76,9 +77,20 @@ struct StoreOverview {
 
     // MARK: - Health
 
+    var serves: Bool { nodes.contains { $0.notReady == nil } }
+
+    /// The problem of a store that an import or an undo has not given back to its clients; nil for any other store.
+    var unfinishedImport: (text: String, advice: String)? {
+        guard values(of: "lockstep_store_importing").values.contains(1) else { return nil }
+        return (
+            "The store refuses writers, because an import or `lockstep undo --keys` has not finished.",
+            "If that command no longer runs, run it again."
+        )
+    }
+
     private var health: String {
         let state =
-            if nodes.allSatisfy({ $0.notReady != nil }) {
+            if !serves {
                 "does not serve"
             } else if !problems.isEmpty {
                 "serves, but needs attention"
@@ -87,7 +99,7 @@ struct StoreOverview {
             }
         let tolerance = latest.tolerance.map { tolerance in
             switch tolerance.failures {
-            case ...0: " It tolerates no further failure."
+            case ...0: " It tolerates no more failures."
             case 1: " It tolerates 1 more failure."
             default: " It tolerates \(tolerance.failures) more failures."
             }
@@ -104,8 +116,10 @@ struct StoreOverview {
         return (present + absentVoters.map { "\($0) (ABSENT)" }).joined(separator: ", ")
     }
 
+    private var problems: [String] { problemsOfNodes + (unfinishedImport.map { ["\($0.text) \($0.advice)"] } ?? []) }
+
     /// Each problem once, with the nodes that report it.
-    private var problems: [String] {
+    private var problemsOfNodes: [String] {
         let reported = nodes.flatMap { node in
             let sentences = node.problems.map { "\($0.text) \($0.advice)" }
             let obstacle = node.problems.contains { $0.severity == .failure } ? nil : node.notReady
@@ -145,7 +159,9 @@ struct StoreOverview {
     }
 
     private var memory: String? {
-        let uses = nodes.compactMap { node in node.resources.first { $0.resource == "memory" }.map { (node.node, $0) } }
+        let uses = nodes.compactMap { node in
+            node.resources.first { $0.resource == ResourceUse.Kind.memory.rawValue }.map { (node.node, $0) }
+        }
         guard let (name, fullest) = uses.max(by: { $0.1.used < $1.1.used }) else { return nil }
         return "\(Self.size(fullest.used)) of \(Self.size(fullest.limit)) on \(name)"
             + (uses.count > 1 ? ", which uses the most" : "")

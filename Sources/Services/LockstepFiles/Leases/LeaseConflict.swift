@@ -12,9 +12,9 @@ struct LeaseConflict: Error, Codable, CustomStringConvertible {
 
 extension FileTree.Handle {
     /// The pause before a change is repeated that needs the space of removed files, and the number of such repeats. A mount releases
-    /// those files four times a second.
+    /// those files four times a second, and the wait outlasts the default session of a mount that is silent.
     private static var orphanPause: Duration { .milliseconds(50) }
-    private static var orphanWaitsMax: Int { 40 }
+    private static var orphanWaitsMax: Int { 400 }
 
     /// Makes a call. If it is a change that has to wait for the mounts, waits for them, and makes the call again.
     package nonisolated(nonsending) func afterMounts<Value>(

@@ -108,7 +108,7 @@ extension Session {
                 server.dispatcher.refreshLayout()
                 if request.watched == nil, Array(request.commands.prefix(2)).count > 1 { return response }
                 if case .keys = route { request.conflicts = (request.conflicts ?? 0) + 1 }
-                route = .keys(positions(of: request))
+                route = .keys(request.commandForAllSlots == nil ? positions(of: request) : KeyPosition.ofAllSlots)
             // A query that names its keys waits for their pending writes, and holds up no other client.
             case nil: if !asUpdate { route = .keys(positions(of: request)) }
             }
@@ -209,7 +209,6 @@ extension Session {
 
     func positions(of request: Request) -> [KeyPosition] {
         if let slot = request.slot { return [KeyPosition(firstIn: slot)] }
-        if request.commandForAllSlots != nil { return KeyPosition.ofAllSlots }
         // A malformed command gets its error when it runs.
         return request.commands.flatMap { (try? table.command(of: $0))?.positions(in: $0) ?? [] }
             + (request.watched ?? []).map(\.key.keyPosition)

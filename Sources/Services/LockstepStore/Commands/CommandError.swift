@@ -38,7 +38,8 @@ package struct CommandError: Error, Equatable, CustomStringConvertible {
         code: "OOM", "command not allowed while a disk is nearly full. Delete data, or make room.")
     package static let importRunning = limit(code: "READONLY", StoreError.importRunning.description)
     static let loading = limit(
-        code: "LOADING", "An import has loaded only a part of its dump. Wait for the import, or run it again.")
+        code: "LOADING",
+        "An import or `lockstep undo` has loaded only a part of the keys. Wait for it, or run it again.")
     static let outOfMemory = limit(code: "OOM", "command not allowed when used memory > 'maxmemory'.")
     static let stringTooLong = limit("string exceeds maximum allowed size (proto-max-bulk-len)")
     static let replyTooLong = limit(

@@ -123,21 +123,21 @@ extension Interpreter {
         let read = try StreamRead(arguments.all)
         guard let (name, consumer) = read.reader else { throw CommandError.syntax }
         let missing = { CommandError.noGroup(name, orKey: $0, suffix: " in XREADGROUP with GROUP option") }
+        var pageBytes = 0
         let starts = try zip(read.keys, read.ids).map { key, text -> StreamID? in
             guard let stream = try keys.container(key, Stream.self), let group = stream.groups[name] else {
                 throw missing(key)
-            }
-            if text == ">", stream.entries.hasPages {
-                let unread = stream.entries.indices[stream.entries.index(above: group.lastID)...]
-                try stream.entries.checkFitsReply(unread.prefix(read.count))
             }
             guard text != "$", text != "+" else {
                 throw CommandError(
                     "The \(text) ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The \(text) ID would just return an empty result set."
                 )
             }
-            return text == ">" ? nil : try StreamID(text)
+            let start = text == ">" ? nil : try StreamID(text)
+            pageBytes += stream.pageBytes(for: consumer, of: group, after: start, count: read.count)
+            return start
         }
+        try checkRoom(forPageBytes: pageBytes)
         var found: [(key: ByteString, entries: [StreamEntry])] = []
         for (key, start) in zip(read.keys, starts) {
             let entries = try changeGroup(name, of: key, or: missing(key)) { group, stream in
@@ -442,6 +442,23 @@ extension Interpreter {
             if withConsumers { reply.string(pending?.consumer) }
             reply.integer(pending?.time)
             reply.integer(pending?.deliveries)
+        }
+    }
+}
+
+extension Stream {
+    /// Returns the bytes that a consumer's read would take from pages: of its pending entries after an ID, or else of the unread entries.
+    fileprivate func pageBytes(for consumer: ByteString, of group: ConsumerGroup, after start: StreamID?, count: Int)
+        -> Int
+    {
+        guard entries.hasPages else { return 0 }
+        guard let start else {
+            return entries.pageBytes(in: entries.indices[entries.index(above: group.lastID)...].prefix(count))
+        }
+        let own = group.consumers[consumer]?.pending ?? [:]
+        let later = own[own.index(above: start)...]
+        return later.prefix(min(count, later.count)).reduce(0) {
+            $0 + (entries[$1.key] ?? []).reduce(0) { $0 + $1.count }
         }
     }
 }

@@ -21,7 +21,7 @@ extension Command {
 extension Interpreter {
     fileprivate func dump() throws {
         let value = try keys.entry(arguments.next())?.value
-        try value?.checkFitsReply()
+        try checkRoom(forPageBytes: value?.pageBytes ?? 0)
         reply.string(try value.map { try DumpWriter.payload(of: $0) })
     }
 

@@ -32,22 +32,21 @@ extension Command.Keys {
 }
 
 extension ListValue {
-    /// Removes up to `count` elements from one end. Throws, and removes none, if they could not be a reply.
-    fileprivate mutating func pop(_ count: Int, atHead: Bool) throws(CommandError) -> [ByteString] {
-        let count = Swift.min(count, self.count)
-        try checkFitsReply(atHead ? 0..<count : self.count - count..<self.count)
-        return (0..<count).compactMap { _ in pop(atHead: atHead) }
-    }
-
     /// Returns the index that a number stands for, where -1 is the last; nil if the list is too short.
     fileprivate func index(for number: Int) -> Int? {
         let index = number < 0 ? number + count : number
         return indices.contains(index) ? index : nil
     }
-
 }
 
 extension Interpreter {
+    /// Removes up to `count` elements from one end. Throws, and removes none, if they could not be a reply.
+    private func pop(_ count: Int, from list: inout ListValue, atHead: Bool) throws(CommandError) -> [ByteString] {
+        let count = min(count, list.count)
+        try checkRoom(forPageBytes: list.pageBytes(in: atHead ? 0..<count : list.count - count..<list.count))
+        return (0..<count).compactMap { _ in list.pop(atHead: atHead) }
+    }
+
     /// Returns up to `limit` indices of an element, among the `length` elements at one end.
     private func find(_ element: ByteString, in list: ListValue, fromHead: Bool, limit: Int, within length: Int = .max)
         -> [Int]
@@ -78,7 +77,7 @@ extension Interpreter {
         let count = arguments.isEmpty ? nil : try arguments.integer(atLeast: 0, or: .notPositive)
         try keys.change(key, ListValue.self) { list in
             guard let count else { return reply.string(list.pop(atHead: atHead)) }
-            if list.isEmpty { reply.nullArray() } else { reply.strings(try list.pop(count, atHead: atHead)) }
+            if list.isEmpty { reply.nullArray() } else { reply.strings(try pop(count, from: &list, atHead: atHead)) }
         }
     }
 
@@ -86,7 +85,7 @@ extension Interpreter {
         let names = try arguments.next(arguments.count - 1)
         let timeout = try arguments.timeout()
         guard let key = try firstPresent(names, ListValue.self) else { return try block(on: names, for: timeout) }
-        reply.strings(try [key] + keys.change(key, ListValue.self) { try $0.pop(1, atHead: atHead) })
+        reply.strings(try [key] + keys.change(key, ListValue.self) { try pop(1, from: &$0, atHead: atHead) })
     }
 
     /// Runs `LMPOP`, `ZMPOP` or their blocking forms.
@@ -118,7 +117,7 @@ extension Interpreter {
 
     fileprivate func popFromLists(blocks: Bool) throws {
         try popFromFirst(blocks: blocks, ends: ("LEFT", "RIGHT")) { (list: inout ListValue, count, atHead) in
-            reply.strings(try list.pop(count, atHead: atHead))
+            reply.strings(try pop(count, from: &list, atHead: atHead))
         }
     }
 

@@ -39,7 +39,7 @@ extension Interpreter {
     func sort(mayStore: Bool) throws {
         let options = try SortOptions(arguments.all, mayStore: mayStore)
         let value = try keys.entry(arguments.next())?.value
-        try value?.checkFitsReply()
+        try checkRoom(forPageBytes: value?.pageBytes ?? 0)
         var elements: [ByteString] =
             switch value {
             case nil: []

@@ -317,6 +317,7 @@ extension Interpreter {
         let read = try StreamRead(arguments.all)
         var found = [(key: ByteString, entries: [StreamEntry])]()
         var resolved = [ByteString]()
+        var pageBytes = 0
         for (key, text) in zip(read.keys, read.ids) {
             let stream = try firstPresent([key], Stream.self).flatMap { try keys.container($0) } ?? Stream()
             let last: StreamID =
@@ -331,7 +332,8 @@ extension Interpreter {
                 }
             resolved.append(last.text)
             let entries = stream.entries[stream.entries.index(above: last)...].prefix(read.count)
-            try stream.entries.checkFitsReply(entries.startIndex..<entries.endIndex)
+            pageBytes += stream.entries.pageBytes(in: entries.startIndex..<entries.endIndex)
+            try checkRoom(forPageBytes: pageBytes)
             if !entries.isEmpty { found.append((key, entries.map { ($0, $1) })) }
         }
         guard found.isEmpty else { return reply(streams: found) }

@@ -313,6 +313,14 @@ final class Interpreter {
         response.failures = (response.failures.take() ?? []) + [.init(command: command.name, code: code)]
     }
 
+    /// Throws unless the node has the memory for some bytes of pages. A command asks before it reads or removes their elements.
+    func checkRoom(forPageBytes bytes: Int) throws(CommandError) {
+        guard bytes <= Reply.bytesMax else { throw .replyTooLongToRun }
+        guard let readBytesMax, bytes > readBytesMax else { return }
+        response.hasLackedMemory = true
+        throw .noMemoryForReply(above: readBytesMax)
+    }
+
     /// Runs a command, and throws if the node has no memory for its reply. The reply of a write is never refused, because it may have the only copy of a value.
     private func runWithinMemory(_ command: Command) throws {
         guard let readBytesMax, command.isPlainRead else { return try command.run(self) }

@@ -299,8 +299,14 @@ distributed actor StoreShard: ResultAware, GaugeReporting, ChecksBeforeChanging 
         ]
         var table = NodeStatus.GaugeTable(
             "Store", labels: [],
-            columns: [.init("lockstep_store_keys", heading: "Keys", help: "The keys of a shard, in all databases.")])
-        table.add([], values: [Double(databases.reduce(0) { $0 + $1.count })])
+            columns: [
+                .init("lockstep_store_keys", heading: "Keys", help: "The keys of a shard, in all databases."),
+                .init(
+                    "lockstep_store_importing", heading: "Importing",
+                    help: "1 while a shard refuses writers because of an import or an undo."),
+            ])
+        let isImporting = settings?.server?.importer != nil
+        table.add([], values: [Double(databases.reduce(0) { $0 + $1.count }), isImporting ? 1 : 0])
         return [table]
     }
 

@@ -39,7 +39,7 @@ public enum StoreError: Error, Codable, Sendable, Hashable, CustomStringConverti
         case .tooManySubscriptions:
             "The namespace has \(Settings.subscriptionsMax) triggers and watches, which is the limit. Watch a common prefix instead."
         case .importRunning:
-            "An import is filling the store. Finish it with `lockstep store import`, and --cutover or --stop."
+            "An import or `lockstep undo` is filling the store. Finish an import with `lockstep store import`, and --cutover or --stop. Run an interrupted undo again."
         case .noAddressSpace: "The process cannot reserve 5 GiB of address space for scripts. Raise `ulimit -v`."
         }
     }

@@ -208,11 +208,6 @@ struct Paged<Elements: Segment>: Codable, Sendable {
         }
     }
 
-    /// Throws if the elements of a range could not be a reply, and so must not be read into memory.
-    func checkFitsReply(_ range: Range<Int>) throws(CommandError) {
-        if pageBytes(in: range) > Reply.bytesMax { throw .replyTooLongToRun }
-    }
-
     // MARK: - Making pages
 
     /// Returns true for an end of twice the size of a page. So a value whose length goes up and down a little writes no page.

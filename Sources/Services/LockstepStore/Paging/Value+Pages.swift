@@ -32,10 +32,9 @@ extension Value {
         }
     }
 
-    /// Throws if the value has so many pages that it must not be read into memory.
-    func checkFitsReply() throws(CommandError) {
-        try ListValue(self)?.checkFitsReply(0..<count)
-        try Stream(self)?.entries.checkFitsReply(0..<count)
+    /// The bytes of all pages.
+    var pageBytes: Int {
+        ListValue(self)?.pageBytes(in: 0..<count) ?? Stream(self)?.entries.pageBytes(in: 0..<count) ?? 0
     }
 
     /// Prepares the value to be stored under a key. It gets pages of that key if it is long, or if its pages are those of another key.

@@ -126,7 +126,7 @@ struct Diagnosis {
                 || group.isInCommonPause(at: time)
             add(
                 passes ? .warning : .failure, .group, obstacle,
-                "`lockstep status` shows its replicas and their progress.")
+                "`lockstep status --groups` shows its replicas and their progress.")
         }
         if group.busySeconds >= 0.5, poller.busySeconds == 0 {
             add(
@@ -156,7 +156,7 @@ struct Diagnosis {
         if report.state == .member, report.members.count + report.quarantines.count < report.expected {
             add(
                 .warning, .member, "The view has \(report.members.count) of \(report.expected) expected members.",
-                "Start the missing nodes: `lockstep status` shows why they are gone. If you have taken them out, lower `expecting`."
+                "Start the missing nodes: `lockstep status --groups` shows why they are gone. If you have taken them out, lower `expecting`."
             )
         }
         for member in report.members where member.role == .witness && !report.voters.contains(member.name) {

@@ -27,7 +27,8 @@ package struct ExportedUpdate {
 extension HistoryReader {
     /// Visits the kept updates among some versions, in order.
     ///
-    /// - Parameter search: Unless it is nil, only the updates whose whole messages have its words are decoded and visited.
+    /// - Parameter search: Unless it is nil, only the updates that have its words, in their whole messages or in the names of their
+    ///   methods, are decoded and visited.
     package func export(
         _ versions: ClosedRange<UInt64>, matching search: WordSearch? = nil, _ body: (ExportedUpdate) throws -> Void
     ) throws {
@@ -50,7 +51,7 @@ extension HistoryReader {
                     update.kind = "part"
                     update.sender = senders.dropFirst(entry.sender).first?.name
                     parts.withWhole(of: entry, at: position) { message -> Void? in
-                        guard isWanted, search?.matches([message]) != false else { return nil }
+                        guard isWanted, search?.matches(message, names: names) != false else { return nil }
                         isExported = true
                         return update.read(message, names: names)
                     }
@@ -59,6 +60,16 @@ extension HistoryReader {
                 try body(update)
             }
         }
+    }
+}
+
+extension WordSearch {
+    fileprivate func matches(_ message: UnsafeRawBufferPointer, names: [UInt32: String]) -> Bool {
+        var methods: Set<UInt32> = []
+        if let header = CallHeader(message), header.method != 0, header.kind != .answer {
+            header.forEachCall(in: message) { method, _ in methods.insert(method) }
+        }
+        return withoutWords(in: methods.compactMap { names[$0]?.utf8.map(\.self) }).matches([message])
     }
 }
 
