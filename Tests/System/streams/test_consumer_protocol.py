@@ -102,3 +102,39 @@ def test_a_consumer_that_cannot_be_served_gets_an_error(store):
     with contextlib.closing(confluent.ShareConsumer(settings(store, group_id="queue"))) as consumer:
         consumer.subscribe(["refused"])
         assert "not supported" in first_error(lambda: consumer.poll(0.1))
+
+
+@pytest.mark.parametrize("commits_late", [False, True], ids=["automatic commits", "a late commit"])
+def test_a_member_skips_no_record_of_a_topic_that_was_created_again(store, commits_late):
+    def has_read(wanted):
+        values.update(record.value().decode() for record in consumer.consume(100, 0.1) if not record.error())
+        return values >= set(wanted)
+
+    name = f"again-{commits_late}"
+    tools = admin.AdminClient(settings(store))
+    old, new = ([f"{age} {number}" for number in range(count)] for age, count in [("old", 3), ("new", 5)])
+    values = set()
+    create(store, name)
+    assert not write(store, name, [("key", value) for value in old])
+    with member(store, name, name, enable_auto_commit=not commits_late) as consumer:
+        until(lambda: has_read(old), "the old records are read")
+        tools.delete_topics([name])[name].result(60)
+        create(store, name)
+        assert not write(store, name, [("key", value) for value in new])
+        if commits_late:
+            # The commit is refused, or comes after the member has lost the partition.
+            with contextlib.suppress(confluent.KafkaException):
+                consumer.commit(offsets=[confluent.TopicPartition(name, 0, len(old))], asynchronous=False)
+        until(lambda: has_read(new), "all new records are read")
+
+
+def test_a_group_keeps_its_type_until_a_member_of_the_other_protocol_joins(store):
+    tools = admin.AdminClient(settings(store))
+    create(store, "left")
+    for protocol in ["consumer", "classic", "consumer"]:
+        assert not write(store, "left", [("key", "value")])
+        with member(store, "left", "left", group_protocol=protocol) as consumer:
+            until(lambda consumer=consumer: consumer.poll(0.1), "the record is read")
+            consumer.commit(asynchronous=False)
+        group = tools.describe_consumer_groups(["left"])["left"].result(60)
+        assert (group.type.name.lower(), group.state.name) == (protocol, "EMPTY")

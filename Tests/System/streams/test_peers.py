@@ -10,11 +10,12 @@ from pathlib import Path
 
 import confluent_kafka as confluent
 import pytest
+from confluent_kafka import admin
 
 from harness.processes import run
 from harness.store import NODES, KafkaStore
 from harness.waiting import repeating, until
-from streams.topics import create, read, settings
+from streams.topics import create, read, settings, write
 
 PEERS = Path(__file__).parent / "peers"
 TOOLS = Path(__file__).parents[3] / ".build-tools/stream-peers"
@@ -41,7 +42,7 @@ def test_a_job_counts_exactly_once_across_kills_of_itself_of_a_node_and_of_all_n
     numbers = itertools.count(1)
     starts = itertools.count()
 
-    def write():
+    def write_words():
         number = next(numbers)
         for key in KEYS:
             producer.produce("words", str(number), key)
@@ -57,7 +58,7 @@ def test_a_job_counts_exactly_once_across_kills_of_itself_of_a_node_and_of_all_n
         create(store, "words", 2)
         create(store, "counts", 2)
         producer = confluent.Producer(settings(store, enable_idempotence=True))
-        with repeating(write, pause=0.02):
+        with repeating(write_words, pause=0.02):
             for victims in [["job"], [0], [1], [2], NODES, ["job", *NODES]]:
                 before = count_results()
                 until(lambda before=before: count_results() > before + 100, f"the job goes on before the kill of {victims}", interval=0.5)
@@ -69,6 +70,49 @@ def test_a_job_counts_exactly_once_across_kills_of_itself_of_a_node_and_of_all_n
         results = read(store, "counts", 2)
         for key in KEYS:
             assert [int(each.value()) for each in results if each.key() == key.encode()] == expected
+
+
+@pytest.mark.parametrize("ending", ["commit", "abort"])
+def test_quix_streams_restores_its_state_from_a_compacted_changelog(ending, processes):
+    def start_job(folder):
+        command = [PYTHON, PEERS / "count.py", ",".join(store.brokers), store.path(folder)]
+        store.processes["job"] = processes.start(command, log=store.path("job.log"))
+
+    def count(keys, total):
+        assert not write(store, "words", [(key, "1") for key in keys])
+        until(lambda: len(read(store, "counts")) >= total, "the job has counted the words", interval=0.3)
+
+    rounds = 6
+    with KafkaStore() as store:
+        create(store, "words")
+        create(store, "counts")
+        start_job("first")
+        for number in range(1, rounds + 1):
+            count(KEYS, number * len(KEYS))
+        # So the other keys are only in the compacted part.
+        count(KEYS[0], rounds * len(KEYS) + 1)
+        store.kill("job")
+        tools = admin.AdminClient(settings(store))
+        [changelog] = [name for name in tools.list_topics(timeout=30).topics if name.startswith("changelog__")]
+        before = read(store, changelog)
+        assert len(before) > rounds * len(KEYS)
+        if ending == "abort":
+            producer = confluent.Producer(settings(store, transactional_id="crashed"))
+            producer.init_transactions(30)
+            producer.begin_transaction()
+            producer.produce(changelog, b"999", before[-1].key(), headers=before[-1].headers())
+            producer.flush(30)
+            producer.abort_transaction(30)
+        lag = admin.ConfigEntry("max.compaction.lag.ms", "100", incremental_operation=admin.AlterConfigOpType.SET)
+        resource = admin.ConfigResource("topic", changelog, incremental_configs=[lag])
+        tools.incremental_alter_configs([resource])[resource].result(30)
+        until(lambda: len(read(store, changelog)) == len(KEYS), "the changelog has one record for each key", interval=0.3)
+        start_job("second")
+        count(KEYS, (rounds + 1) * len(KEYS) + 1)
+        results = read(store, "counts")
+        for key in KEYS:
+            last = rounds + 1 + (key == KEYS[0])
+            assert [int(each.value()) for each in results if each.key() == key.encode()] == list(range(1, last + 1))
 
 
 def test_java_reads_the_response_to_each_offered_version_of_each_request():

@@ -53,10 +53,16 @@ extension Interpreter {
     {
         var found: [Int] = []
         let count = list.count
+        var segment = (elements: ListElements(), start: 0)
+        var ranks = 0..<0
         for offset in 0..<min(count, length) {
             guard found.count < limit else { break }
             let index = fromHead ? offset : count - 1 - offset
-            if list[index] == element { found.append(index) }
+            if !ranks.contains(index) {
+                segment = list.segment(at: index)
+                ranks = segment.start..<segment.start + segment.elements.count
+            }
+            if segment.elements[index - segment.start] == element { found.append(index) }
             keys.work += 16
         }
         return found

@@ -277,15 +277,20 @@ extension Paged: RandomAccessCollection {
     var endIndex: Int { head.count + (rest.map { $0.pagedCount + $0.tail.count } ?? 0) }
 
     subscript(rank: Int) -> Element {
-        guard rank >= head.count, let rest else { return head.element(at: rank) }
-        guard rank < head.count + rest.pagedCount else {
-            return rest.tail.element(at: rank - head.count - rest.pagedCount)
-        }
-        let place = rank - head.count + rest.pages[0].start
+        guard rank >= head.count else { return head.element(at: rank) }
+        let (elements, start) = segment(at: rank)
+        return elements.element(at: rank - start)
+    }
+
+    /// Returns the end or the page that has a rank, with the rank of its first element.
+    func segment(at rank: Int) -> (elements: Elements, start: Int) {
+        guard rank >= head.count, let rest else { return (head, 0) }
+        guard rank < head.count + rest.pagedCount else { return (rest.tail, head.count + rest.pagedCount) }
+        let offset = rest.pages[0].start - head.count
         var page = attached.last?.reference
-        if page.map({ ($0.start..<$0.end).contains(place) }) != true { page = nil }
-        let reference = page ?? rest.pages[Self.index(ofPageAt: place, in: rest)]
-        return (attached.read(reference) as Elements).element(at: place - reference.start)
+        if page.map({ ($0.start..<$0.end).contains(rank + offset) }) != true { page = nil }
+        let reference = page ?? rest.pages[Self.index(ofPageAt: rank + offset, in: rest)]
+        return (attached.read(reference), reference.start - offset)
     }
 }
 

@@ -140,7 +140,7 @@ package struct ConsumerGroup: Codable, Sendable {
     private var history: HistoryID?
     /// True once the leader has brought the assignments of this generation.
     private var isAssigned: Bool?
-    /// The subscribed topics that were deleted in this generation. The members may still have their offsets.
+    /// The subscribed topics that were deleted in this generation, or since the group was last stable. The members may still have their offsets.
     private(set) var deletedTopics: [String]?
     /// The time of the last change of the group or of its positions, to ``LogLimits/usePrecision``.
     var lastUse: Int?
@@ -153,12 +153,12 @@ package struct ConsumerGroup: Codable, Sendable {
 
     var memberCount: Int { members.count + incremental.members.count }
 
-    /// True if the group has members of the `consumer` protocol.
-    package var isIncremental: Bool { !incremental.members.isEmpty }
+    /// True if the group's members use the `consumer` protocol, or its last members did.
+    package var isIncremental: Bool { incremental.epoch > 0 }
 
     /// The name that Kafka's tools show for the state.
     package var stateName: String {
-        guard isIncremental else { return phase.rawValue }
+        guard !incremental.members.isEmpty else { return phase.rawValue }
         return incremental.isStable ? Phase.stable.rawValue : "Reconciling"
     }
 
@@ -175,11 +175,9 @@ package struct ConsumerGroup: Codable, Sendable {
         }
         let answer = try incremental.receive(heartbeat, at: now, partitions)
         kind = ConsumerProtocol.protocolType
+        if incremental.isStable { deletedTopics = nil }
         return answer
     }
-
-    /// Gives the members of the `consumer` protocol new targets, because a subscribed topic was created, has grown or was deleted.
-    mutating func reassign(_ partitions: IncrementalGroup.Partitions) { incremental.beginEpoch(partitions) }
 
     /// Removes the members of the `consumer` protocol that are silent, or have kept a revoked partition for too long.
     mutating func expire(incremental silent: [String], at now: Int, _ partitions: IncrementalGroup.Partitions) {
@@ -211,7 +209,7 @@ package struct ConsumerGroup: Codable, Sendable {
 
     /// Lets a member join, and returns the first generation that can be the answer to that member.
     mutating func join(_ joiner: Member, at now: Int) throws(StreamError) -> Int {
-        guard !isIncremental else { throw .otherGroupProtocol }
+        guard incremental.members.isEmpty else { throw .otherGroupProtocol }
         if joiner.isNew != true { try checkInstance(joiner.instance, of: joiner.id) }
         let knownIndex = index(ofInstance: joiner.instance) ?? members.firstIndex { $0.id == joiner.id }
         try checkAdmission(of: joiner, at: knownIndex, now: now)
@@ -227,6 +225,7 @@ package struct ConsumerGroup: Codable, Sendable {
         }
         let index = knownIndex ?? members.count
         if knownIndex == nil { members.append(joiner) } else { members[index] = joiner }
+        incremental = IncrementalGroup()
         kind = joiner.kind
         if joiner.keepsGroup == true { isKept = true }
         if phase != .joining { begin(.joining, at: now) }
@@ -423,11 +422,15 @@ package struct ConsumerGroup: Codable, Sendable {
         beginGeneration(at: now)
     }
 
-    /// Begins a rebalance, because a subscribed topic has grown or was deleted.
-    mutating func rebalance(afterDeleting topic: String?, at now: Int) {
-        guard phase != .empty else { return }
+    /// Begins a rebalance or an epoch, because a subscribed topic has changed its partitions or was deleted.
+    mutating func rebalance(afterDeleting topic: String?, at now: Int, _ partitions: IncrementalGroup.Partitions) {
+        guard memberCount > 0 else { return }
         if let topic { deletedTopics = (deletedTopics ?? []) + [topic] }
-        if phase != .joining { begin(.joining, at: now) }
+        if isIncremental {
+            incremental.beginEpoch(partitions)
+        } else if phase != .joining {
+            begin(.joining, at: now)
+        }
     }
 
     /// Removes all members, so that they join again and go on from the committed positions.

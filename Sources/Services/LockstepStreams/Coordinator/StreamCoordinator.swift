@@ -111,7 +111,7 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting, ChecksBeforeCh
         }
         // A classic member finds the topic in its metadata, and asks for a rebalance.
         for (group, _) in liveGroups where current(group).isIncremental && current(group).subscribes(to: name) {
-            change(group) { $0.reassign(partitions) }
+            change(group) { $0.rebalance(afterDeleting: nil, at: now, partitions) }
         }
     }
 
@@ -283,13 +283,7 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting, ChecksBeforeCh
 
     private func rebalanceSubscribers(of topic: String) {
         for (name, _) in liveGroups where current(name).subscribes(to: topic) {
-            change(name) { group in
-                if group.isIncremental {
-                    group.reassign(partitions)
-                } else {
-                    group.rebalance(afterDeleting: topics[topic] == nil ? topic : nil, at: now)
-                }
-            }
+            change(name) { $0.rebalance(afterDeleting: topics[topic] == nil ? topic : nil, at: now, partitions) }
         }
     }
 
