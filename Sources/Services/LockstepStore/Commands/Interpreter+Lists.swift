@@ -154,7 +154,12 @@ extension Interpreter {
         let first = try arguments.integer()
         let last = try arguments.integer()
         let list = try keys.container(key) ?? ListValue()
-        reply.strings(list[Range(first, through: last, of: list.count)])
+        let range = Range(first, through: last, of: list.count)
+        reply.array(range.count)
+        list.visit(range) { element in
+            reply.string(element)
+            return !reply.isTruncated
+        }
     }
 
     fileprivate func findElements() throws {

@@ -4,8 +4,7 @@ import LockstepShards
 ///
 /// So a queue on disk need not fit into memory, and a snapshot or a move never takes a long value whole. An element of a page can be used
 /// only while the value has a ``source``, which the ``Keyspace`` attaches for one command. A change of a page takes effect at once.
-@Wire
-struct Paged<Elements: Segment>: Codable, Sendable {
+struct Paged<Elements: Segment>: Sendable {
     typealias Element = Elements.Element
 
     /// The pages, and the elements after them.
@@ -19,6 +18,7 @@ struct Paged<Elements: Segment>: Codable, Sendable {
         var tailBytes = 0
 
         var pagedCount: Int { pages.isEmpty ? 0 : pages[pages.count - 1].end - pages[0].start }
+        var count: Int { pagedCount + tail.count }
     }
 
     /// The first elements, or all elements of a short value. It is empty only if the value is.
@@ -26,9 +26,6 @@ struct Paged<Elements: Segment>: Codable, Sendable {
     private var headBytes = 0
     private(set) var rest: Rest?
     var source: PageSource?
-
-    // Each snapshot repeats these names for every key.
-    private enum CodingKeys: String, CodingKey { case head = "h", headBytes = "b", rest = "r" }
 
     init() {}
 
@@ -41,8 +38,8 @@ struct Paged<Elements: Segment>: Codable, Sendable {
 
     /// A hash that changes with the elements. Without pages, it is the same for the same elements.
     var digest: UInt64 {
-        guard let rest else { return head.digest }
-        return [rest.pages.digest, rest.tail.digest].reduce(head.digest, StableHash.mix)
+        guard let pages = rest?.pages.digest, let tail = rest?.tail.digest else { return head.digest }
+        return StableHash.mix(StableHash.mix(head.digest, pages), tail)
     }
 
     /// The approximate memory of a value that is short enough to be one row; otherwise nil.
@@ -272,14 +269,56 @@ struct Paged<Elements: Segment>: Codable, Sendable {
     }
 }
 
+extension Paged: Codable, WireCodable {
+    /// A value without its source.
+    @Wire
+    struct Stored: Codable, Sendable {
+        let head: Elements
+        let headBytes: Int
+        let rest: Rest?
+
+        // Each snapshot repeats these names for every key.
+        private enum CodingKeys: String, CodingKey { case head = "h", headBytes = "b", rest = "r" }
+    }
+
+    private var stored: Stored { Stored(head: head, headBytes: headBytes, rest: rest) }
+
+    private init(stored: Stored) {
+        head = stored.head
+        headBytes = stored.headBytes
+        rest = stored.rest
+    }
+
+    init(wire reader: inout WireReader) throws { self.init(stored: try Stored(wire: &reader)) }
+    init(from decoder: any Decoder) throws { self.init(stored: try Stored(from: decoder)) }
+    func encode(to encoder: any Encoder) throws { try stored.encode(to: encoder) }
+
+    func write(to writer: inout WireWriter) throws {
+        // Each change hashes its entry twice. Like a replicated collection, the value gives a hasher only its digest.
+        guard !writer.unifiesNaN else { return digest.write(to: &writer) }
+        try stored.write(to: &writer)
+    }
+}
+
 extension Paged: RandomAccessCollection {
     var startIndex: Int { 0 }
-    var endIndex: Int { head.count + (rest.map { $0.pagedCount + $0.tail.count } ?? 0) }
+    var endIndex: Int { head.count + (rest?.count ?? 0) }
 
     subscript(rank: Int) -> Element {
         guard rank >= head.count else { return head.element(at: rank) }
         let (elements, start) = segment(at: rank)
         return elements.element(at: rank - start)
+    }
+
+    /// Visits the elements of a range in order, until `body` returns false. It is faster than a subscript for each element.
+    func visit(_ range: Range<Int>, while body: (Element) -> Bool) {
+        var rank = range.lowerBound
+        while rank < range.upperBound {
+            let (elements, start) = segment(at: rank)
+            let end = Swift.min(range.upperBound, start + elements.count)
+            for place in rank - start..<end - start where !body(elements.element(at: place)) { return }
+            rank = end
+        }
     }
 
     /// Returns the end or the page that has a rank, with the rank of its first element.
