@@ -265,7 +265,7 @@ let package = Package(
             providers: [.apt(["liblz4-dev", "libsnappy-dev", "libzstd-dev", "zlib1g-dev"])]),
         .swift(
             "Services/LockstepStore",
-            ["CLockstepLua", "CLZF", "LockstepCrypto", "LockstepFabric", "LockstepLog", "LockstepShards", .deque],
+            ["CLockstepLua", "CLZF", "LockstepCrypto", "LockstepShards", .deque],
             resources: ["prelude", "script", "library"].map { .embedInCode("Scripts/\($0).lua") }),
         .swift(
             "Services/LockstepStreams",

@@ -50,7 +50,7 @@ private struct FolderRestore {
     }
 
     mutating func replace(_ name: Location, by original: FileAttributes) async throws {
-        let draft = Location(name.base, Array(".lockstep-undo-\(randomNumber())".utf8))
+        let draft = Location(name.base, Array(".lockstep-undo-\(UInt64.random(in: .min ... .max))".utf8))
         do {
             try await copy(original, to: draft)
             let exists = try await target.attributes(at: name, follows: false) != nil

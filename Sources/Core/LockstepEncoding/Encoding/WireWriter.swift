@@ -40,6 +40,10 @@ public struct WireWriter: ~Copyable, Sendable {
     @usableFromInline var elementsLeft: Int
     /// True if all NaNs are written alike: for hashes, where a NaN's bits must not matter.
     @inlinable package var unifiesNaN: Bool { elementsLeft <= Self.hashElementsMax }
+
+    /// True if the bytes only feed a hash. A value that keeps a digest of its contents may then write that digest in their place.
+    @_documentation(visibility: internal)
+    @inlinable public var isHashing: Bool { unifiesNaN }
     @inlinable static var hashElementsMax: Int { overdraftBit - 1 }
     @inlinable static var plainFlag: Int { 1 << 62 }
     /// The bit that is set in `elementsLeft` of either kind of writer once it has spent more than it had.

@@ -295,7 +295,7 @@ extension Paged: Codable, WireCodable {
 
     func write(to writer: inout WireWriter) throws {
         // Each change hashes its entry twice. Like a replicated collection, the value gives a hasher only its digest.
-        guard !writer.unifiesNaN else { return digest.write(to: &writer) }
+        guard !writer.isHashing else { return digest.write(to: &writer) }
         try stored.write(to: &writer)
     }
 }

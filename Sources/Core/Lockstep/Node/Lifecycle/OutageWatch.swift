@@ -45,7 +45,7 @@ public struct OutageWatch: Sendable {
     }
 
     /// Counts connections of another system's clients in or out, for `lockstep status`.
-    package func noteClients(_ change: Int, of system: String) {
+    public func noteClients(_ change: Int, of system: String) {
         node.lifecycle.monitor.noteClients(change, of: system)
     }
 
