@@ -59,7 +59,7 @@ final class Readers: Sendable {
     /// Pins the readers of the files that have become orphans, and then lets the tree remove the other orphans.
     func releaseOrphans() async throws {
         let generation = tree.generation
-        // The time comes before the list of readers. A later reader finds by itself that its file has no name.
+        // The time is read before the list of readers. The `open` of a later reader checks whether its file has a name.
         let last = try await tree.call { try await $0.lastOrphan() }
         guard released.withLock({ $0 != (last, generation) }) else { return }
         let handles = readers.withLock { readers in Dictionary(grouping: readers.keys) { readers[$0]?.file } }

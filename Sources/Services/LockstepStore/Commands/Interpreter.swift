@@ -377,7 +377,7 @@ final class Interpreter {
         return splitSlots ?? RangeSet(0..<KeyPosition.slotCount)
     }
 
-    /// Returns the slots from which a command takes its samples in this shard, and tells the node where to go on.
+    /// Returns the slots from which a command takes its samples in this shard, and tells the node where to continue.
     func sampledSlots() throws(CommandError) -> Range<Int> {
         try checkHasAllKeys()
         let slots = slots(from: request.slot ?? 0)

@@ -10,7 +10,7 @@ package struct Request: Codable, Sendable {
     package var watched: [WatchedKey]?
     /// True if the command has blocked before. A key of the wrong type is then no error, but lets the command block again.
     package var hasBlocked: Bool?
-    /// The slot at which a command that takes samples begins or goes on.
+    /// The slot at which a command that takes samples begins or continues.
     package var slot: Int?
     /// The sources of scripts that the shard takes into its cache first.
     package var scripts: [ByteString]?
@@ -167,7 +167,7 @@ package struct Response: Codable, Sendable {
     package var ends: [Int]?
     /// The keys of `WATCH`.
     package var watched: [WatchedKey]?
-    /// The slot at which a command that takes samples goes on; nil after the last slot.
+    /// The slot at which a command that takes samples continues; nil after the last slot.
     package var nextSlot: Int?
     /// The notices that the node has to pass to all nodes.
     package var notices: [Notice]?

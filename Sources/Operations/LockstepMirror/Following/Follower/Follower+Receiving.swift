@@ -101,7 +101,7 @@ extension Follower {
         try recognizeCluster(of: member)
         if let news = report.revocations { directory.change { $0.denials = news.merging($0.denials ?? news) } }
         hasNewReport = true
-        // A cut allows a promotion. So the cluster must refuse a second mirror first, which would go on granting leases.
+        // A cut allows a promotion. So the cluster must refuse a second mirror first, which would continue to grant leases.
         if directory.record.isAttached, report.isBound { probeCut(afterReportOf: member) }
     }
 
