@@ -20,6 +20,15 @@ distributed actor Berth: ClientAware {
 
     distributed func abandon() { delete() }
 
+    /// Lets shard 1 hear of a client's end before the other shards do. Returns true if this actor is in that shard.
+    distributed func tellSecondShard(ofEnded client: SessionKey) -> Bool {
+        guard let shard = actorSystem.effectOwner as? Shard, shard.place?.index == 1 else { return false }
+        shard.state.endedClients?.insert(client)
+        return true
+    }
+
+    @Query distributed func caller() -> SessionKey? { context.client }
+
     func sessionEnded(_ session: SessionKey) {
         ends += 1
         if holder == session { holder = nil }
@@ -107,6 +116,27 @@ struct KeySessionTests {
             }
             #expect(try await own[-1].isTaken())
             #expect(try await own[-1].endCount() == 0)
+        }
+    }
+
+    @Test(
+        "A key whose shard has heard of a client's end gets no update of that client, even through a loan or after a move"
+    )
+    func earlyShard() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            let own = try await host(on: cluster["a"])
+            try await own.shards.resize(to: 3)
+            let berths = try await cluster["a"].connectClient().shards(Berth.self, "berths")
+            let client = try #require(try await berths[0].caller())
+            var told: [Int] = []
+            for key in 0..<60 where try await own[key].tellSecondShard(ofEnded: client) { told.append(key) }
+            let lent = await #expect(throws: LockstepError.self) { try await berths[0].take(with: Array(1..<60)) }
+            #expect(lent?.code == .sessionExpired)
+            try await own.shards.resize(to: 1)
+            let key = try #require(told.first)
+            let moved = await #expect(throws: LockstepError.self) { try await berths[key].take(with: []) }
+            #expect(moved?.code == .sessionExpired)
+            #expect(try await !own[key].isTaken())
         }
     }
 

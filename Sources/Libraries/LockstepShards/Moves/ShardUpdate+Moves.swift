@@ -90,6 +90,7 @@ extension ShardUpdate {
             }
             part.slots = next
             part.holds = giveUp(part.slots, to: order.to)
+            part.endedClients = shard.state.endedClients
             shard.state.orders[0].slots = Array(RangeSet(order.slots).subtracting(RangeSet(part.slots)).ranges)
         } else {
             map.noteMoved(order.number, inEpoch: shard.state.epoch)
@@ -140,6 +141,7 @@ extension ShardUpdate {
         let receipt = takeEntries(of: part, from: source)
         try send(.received(receipt), to: source)
         guard !part.slots.isEmpty else { return }
+        if let ended = part.endedClients { shard.state.endedClients = ended.union(shard.state.endedClients) }
         if let holds = part.holds {
             shard.state.pointers.assign(part.slots, to: index)
             shard.state.holds.merge(holds) { $1 }

@@ -131,6 +131,8 @@ struct MovePart: Codable, Sendable {
     var receipt = PartReceipt(entryCounts: [:], isLast: false)
     /// The source's ``KeyChangeLog/Counters/forgotten``.
     var forgottenChange: UInt64?
+    /// The clients whose ends the source has heard of; nil unless this is the first part of the slots.
+    var endedClients: EndedClients?
 }
 
 /// The extent of a part, and of the part after it.

@@ -96,6 +96,11 @@ extension ShardUpdate {
             guard !transaction.keys.isEmpty else { return try send(.visit(transaction), to: home) }
             let slot = Slot.of(digest: transaction.keys[0])
             guard isFree(transaction.keys[0]) else { return try waitOrTravel(transaction, &released) }
+            do throws(LockstepError) {
+                try shard.state.endedClients?.check(transaction.context?.value.client, in: family.shard(index))
+            } catch {
+                return try finish(transaction, with: EncodedOutcome(.failure(error)), &released)
+            }
             let keys = Array(transaction.keys.prefix { Slot.of(digest: $0) == slot })
             let copy = extractForTravel(.copy, keys, within: limit.ofEntry)
             if let error = copy.failure {

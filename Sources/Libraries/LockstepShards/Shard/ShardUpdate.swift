@@ -133,7 +133,7 @@ struct ShardUpdate {
             shard.state.pongsAwaited = min(shard.state.pongsAwaited, 1)
             try notePong(of: shard.state.survey)
         case .formerClients(let numbers):
-            shard.state.endedClients = EndedClients(numbers)
+            shard.state.endedClients = EndedClients(numbers).union(shard.state.endedClients)
             shard.work.timers.checkAllClients()
         case .clientEnded(let client):
             shard.state.endedClients?.insert(client)
