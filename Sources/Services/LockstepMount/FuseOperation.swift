@@ -10,7 +10,7 @@ enum FuseOperation: Sendable {
         let offset: Int
     }
 
-    case lookUp(Location)
+    case lookUp(Location, thread: Int32)
     /// With a handle, the kernel is about to read or to seek.
     case attributes(UInt64, handle: UInt64?)
     /// Root asks whether it may execute a file. The kernel answers this itself if it checks the permissions.
@@ -23,7 +23,7 @@ enum FuseOperation: Sendable {
     case move(Location, to: Location, MoveRule)
     case list(UInt64, after: UInt64, bytesMax: Int)
     case usage
-    case open(UInt64, user: UInt32, truncates: Bool, isReadOnly: Bool)
+    case open(UInt64, user: UInt32, thread: Int32, truncates: Bool, isReadOnly: Bool)
     case createAndOpen(Location, NewFile, isExclusive: Bool, truncates: Bool)
     /// With `fillsPages`, the kernel keeps the bytes in its page cache.
     case read(UInt64, handle: UInt64, offset: Int, count: Int, fillsPages: Bool)

@@ -118,7 +118,9 @@ final class FuseSession: @unchecked Sendable {
     }
 
     private static func addAttributeOperations(to operations: inout fuse_lowlevel_ops) {
-        operations.lookup = { req, parent, name in pass(req, .lookUp(location(parent, name))) }
+        operations.lookup = { req, parent, name in
+            pass(req, .lookUp(location(parent, name), thread: FuseRequest(pointer: req).thread))
+        }
         operations.getattr = { req, ino, fi in pass(req, .attributes(ino, handle: fi?.pointee.fh)) }
         operations.access = { req, ino, mask in
             guard mask & X_OK != 0 else { return answer(req, status: 0) }
@@ -160,7 +162,10 @@ final class FuseSession: @unchecked Sendable {
             let flags = fi!.pointee.flags
             let user = FuseRequest(pointer: req).user
             pass(
-                req, .open(ino, user: user, truncates: flags & O_TRUNC != 0, isReadOnly: flags & O_ACCMODE == O_RDONLY))
+                req,
+                .open(
+                    ino, user: user, thread: FuseRequest(pointer: req).thread, truncates: flags & O_TRUNC != 0,
+                    isReadOnly: flags & O_ACCMODE == O_RDONLY))
         }
         operations.create = { req, parent, name, mode, fi in
             let new = FuseRequest(pointer: req).newFile(mode)

@@ -44,6 +44,7 @@ package final class Mount: Sendable {
     private let tree: TreeConnection
     private let requests = OpenRequests()
     private let pages: PageCache
+    private let repeatedOpens = RepeatedOpens()
     private let readers: Readers
     /// True if the mount shows the files as they were at an earlier time.
     private let isPast: Bool
@@ -169,7 +170,10 @@ package final class Mount: Sendable {
         -> FuseAnswer
     {
         switch operation {
-        case .lookUp(let location):
+        case .lookUp(let location, let thread):
+            if repeatedOpens.beginsRepeat(byLookupOf: location, by: thread) {
+                try await tree.call { try await $0.replaceByEmptyFile(named: location) }
+            }
             guard let attributes = try await tree.attributes(at: location) else { return .status(ENOENT) }
             pages.note(attributes, named: location)
             return .entry(attributes)
@@ -207,12 +211,11 @@ package final class Mount: Sendable {
             return .entries(entries, bytesMax: bytesMax)
         case .usage: return .usage(try await tree.call { try await $0.usage() })
         case .open where isPast: return .opened(handle: 0, isCached: true)
-        case .open(let file, _, truncates: false, isReadOnly: true): return try await openReader(of: file, in: session)
-        case .open(let file, let user, let truncates, _):
+        case .open(let file, _, _, truncates: false, isReadOnly: true):
+            return try await openReader(of: file, in: session)
+        case .open(let file, let user, let thread, let truncates, _):
             // Programs may have mapped the file. After this error the kernel looks the name up again, and opens the new file.
-            if truncates, let name = pages.name(of: file),
-                try await tree.call({ try await $0.replaceByEmptyFile(file, named: name) })
-            {
+            if truncates, let name = pages.name(of: file), !repeatedOpens.isRepeat(ofOpen: name, by: thread) {
                 return .status(ESTALE)
             }
             let (_, handle) = try await open { tree, handle in

@@ -50,7 +50,7 @@ struct FilesTests {
             let changes: [() async throws -> Any] = [
                 { try await tree.create(file, new, content: Blob()) },
                 { try await tree.replace(file, new, content: Blob()) },
-                { try await tree.replaceByEmptyFile(2, named: file) },
+                { try await tree.replaceByEmptyFile(named: file) },
                 { try await tree.link(file, as: other) }, { try await tree.remove(file, isDirectory: nil) },
                 { try await tree.move(file, to: other, .replace) },
                 { try await tree.write(Blob(), to: file, at: 0, handle: nil) },

@@ -42,7 +42,7 @@ private struct RandomCaller {
         case 15...16:
             guard let file = try await tree.attributes(at: location, follows: false) else { return }
             guard random.oneIn(2) else { return try await tree.pin(file.id, as: handle) }
-            _ = try await tree.replaceByEmptyFile(file.id, named: location)
+            try await tree.replaceByEmptyFile(named: location)
         default:
             let first = Int64(random.pick(0...5))
             let lock = FileLock(

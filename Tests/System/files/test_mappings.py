@@ -41,6 +41,22 @@ def test_a_mapped_file_keeps_its_bytes_when_it_is_saved_again_or_replaced(folder
             assert (first[:], second[:], ours.read_bytes()) == (b"old", b"second", b"new")
 
 
+def test_a_truncating_open_of_a_descriptor_empties_that_file_and_succeeds(folders):
+    (folders[0] / "a.npy").write_bytes(b"old")
+    with open(folders[0] / "a.npy", "rb") as reader, open(f"/proc/self/fd/{reader.fileno()}", "wb") as writer:
+        writer.write(b"new")
+    assert [(folder / "a.npy").read_bytes() for folder in folders] == [b"new", b"new"]
+
+
+def test_the_previous_version_of_a_file_that_was_saved_again_cannot_be_locked(folders):
+    (folders[0] / "a.npy").write_bytes(b"old")
+    with open(folders[0] / "a.npy", "rb") as reader, open(folders[1] / "a.npy", "wb") as writer:
+        fcntl.flock(writer, fcntl.LOCK_EX)
+        with pytest.raises(OSError) as refusal:
+            fcntl.flock(reader, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        assert refusal.value.errno == errno.ESTALE
+
+
 def test_a_change_in_place_reaches_a_cached_read_at_once_and_a_mapping_soon(folders):
     ours, theirs = (folder / "a.npy" for folder in folders)
     theirs.write_bytes(b"old")

@@ -412,19 +412,17 @@ package distributed actor FileTree: ClientAware, GaugeReporting, ChecksBeforeCha
         return open(try file(at: location, handle: nil), as: handle, for: user, in: session, truncates: truncates)
     }
 
-    /// Gives the name of a file to a new, empty file, so that the readers of the former file keep its bytes. Returns false, and does
-    /// nothing, if the file is empty, or if another name, a writer or a lock would stay with the former file.
-    package distributed func replaceByEmptyFile(_ id: UInt64, named location: Location) throws -> Bool {
+    /// Gives the name of a file to a new, empty file, so that the readers of the previous file keep its bytes. Does nothing if the name
+    /// has no regular file with content, or if another name, a writer or a lock would stay with the previous file.
+    package distributed func replaceByEmptyFile(named location: Location) throws {
         try leases.admitChange(at: context.now)
-        let old = try file(at: Location(id), handle: nil)
-        guard old.attributes.linkCount > 0 else { throw FileError(.stale) }
-        let isShared = old.attributes.linkCount > 1 || old.writerCount > 0 || locks[id] != nil
-        guard !isShared, old.attributes.size > 0 else { return false }
         let name = Name(directory: location.base, bytes: location.path)
-        guard links[name]?.file == id else { return false }
+        guard let id = links[name]?.file, let old = inodes[id], old.attributes.kind == .file else { return }
+        let isShared = old.attributes.linkCount > 1 || old.writerCount > 0 || locks[id] != nil
+        guard !isShared, old.attributes.size > 0 else { return }
         let mode = old.attributes.mode & ~(ModeBits.setUserID | ModeBits.setGroupID)
+        change(id) { $0.isSuperseded = true }
         _ = make(NewFile(mode: mode, user: old.attributes.user, group: old.attributes.group), at: name, content: Blob())
-        return true
     }
 
     /// Returns the attributes of a file that no client has open for writing; otherwise nil.
@@ -519,6 +517,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting, ChecksBeforeCha
     /// Takes or releases a lock. Returns false if another owner has a conflicting lock.
     package distributed func lock(_ request: FileLock) throws -> Bool {
         guard let file = openFiles[request.handle]?.file else { throw FileError(.stale) }
+        if request.mode != .unlocked, inodes[file]?.isSuperseded == true { throw FileError(.stale) }
         let held = try locks(of: file, for: request)
         guard !held.contains(where: { $0.conflicts(with: request) }) else {
             setLocks(held.refusing(request), of: file)

@@ -14,6 +14,8 @@ struct Inode: Codable, Sendable {
     var writerCount = 0
     /// The time since which the file has had no name and has not been open, in nanoseconds; nil for all other files. No two files have the same time.
     var orphanedAt: UInt64?
+    /// True if a truncating open has given the file's name to a new file. Programs take both for one file, so only the new file can be locked.
+    var isSuperseded = false
 
     var id: UInt64 { attributes.id }
     var isDirectory: Bool { attributes.kind == .directory }
