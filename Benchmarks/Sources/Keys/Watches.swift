@@ -31,6 +31,16 @@ func measureWatches(on nodes: [Node]) async throws {
     ]
     // The pollers rest only some seconds after the start.
     try await Task.sleep(for: .seconds(10))
+    for (place, watchedBells, watchedGong) in places {
+        let ofKey = try await medianDelay(of: watchedBells[-1].watch { try await $0.name() }.changes) {
+            try await bells[-1].ring()
+        }
+        let ofGroup = try await medianDelay(of: watchedGong.watch { try await $0.name() }.changes) {
+            try await gong.ring()
+        }
+        print("from an update to \(place): \(ofKey) for a key, \(ofGroup) for a group")
+    }
+    // This comes last, because the queries of cancelled watchers end only in the following seconds.
     for count in [0, 64, 10_000] {
         let watchers = (0..<count).map { key in Task { for try await _ in try await places[1].1[key].changes {} } }
         try await Task.sleep(for: .seconds(5))
@@ -40,15 +50,6 @@ func measureWatches(on nodes: [Node]) async throws {
             "an idle cluster and a client with \(count) watchers: \(Double(10_000 * timing.processor / timing.elapsed) / 100) % of a core"
         )
         for watcher in watchers { watcher.cancel() }
-    }
-    for (place, watchedBells, watchedGong) in places {
-        let ofKey = try await medianDelay(of: watchedBells[-1].watch { try await $0.name() }.changes) {
-            try await bells[-1].ring()
-        }
-        let ofGroup = try await medianDelay(of: watchedGong.watch { try await $0.name() }.changes) {
-            try await gong.ring()
-        }
-        print("from an update to \(place): \(ofKey) for a key, \(ofGroup) for a group")
     }
     await client.close()
 }
