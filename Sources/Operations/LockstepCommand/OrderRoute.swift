@@ -22,7 +22,7 @@ enum OrderRoute {
         // A node of this host takes the order even if the settings do not fit a client.
         if NodeSettings().isSet("LOCKSTEP_SEEDS"), let client = routes.isEmpty ? try settings() : try? settings() {
             // An order with issued credentials has their rights and their author, also on the host of a member.
-            if (try? client.key.loadForClient().grant) != nil { routes = [] }
+            if client.key.isIssued { routes = [] }
             routes += client.seeds.map { remote($0, client) }
         }
         for route in routes {
@@ -42,7 +42,7 @@ enum OrderRoute {
         guard NodeSettings().isSet("LOCKSTEP_SEEDS") else { return try nodes.get() }
         let settings = Result { try ClientConfiguration.ofCommand("client", cluster: cluster) }
         // A node of this host answers even if the settings do not fit a client.
-        if case .success(let routes) = nodes, (try? settings.get().key.loadForClient().grant) == nil { return routes }
+        if case .success(let routes) = nodes, (try? settings.get())?.key.isIssued != true { return routes }
         let client = try settings.get()
         var failure: any Error = NoNodes(cluster: client.cluster)
         for seed in client.seeds {

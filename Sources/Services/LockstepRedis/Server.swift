@@ -124,17 +124,7 @@ final class Server {
 
     /// Returns when the node has loaded its replicas. Until then its port stays closed, so that clients use the other nodes.
     func waitUntilLoaded(_ namespace: Namespace) async throws {
-        let isLoading = { (group: NodeReport.Group) in
-            group.state == .restoring
-                || group.name.hasPrefix("\(namespace.name)/") && [.recovering, .busy].contains(group.state)
-        }
-        // A node that is excluded while it loads reports no groups.
-        while case let report = await node.report(),
-            report.state == .joining || report.groups.contains(where: isLoading)
-        {
-            if report.isLeaving { break }
-            try await Task.sleep(for: .milliseconds(20))
-        }
+        try await node.waitUntilLoaded(groupsWithPrefix: "\(namespace.name)/")
         await namespace.waitForSlots()
         if let directory = node.configuration.dataDirectory {
             try await RestoredUsers.apply(in: directory, to: namespace) { [node] in !node.hasLeft }

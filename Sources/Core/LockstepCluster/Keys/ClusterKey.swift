@@ -48,6 +48,9 @@ public struct ClusterKey: Sendable, Hashable {
         )
     }
 
+    /// True if this key was issued to a client or an operator. A key that cannot be read is not, and its first use reports why.
+    package var isIssued: Bool { (try? loadForClient())?.grant != nil }
+
     /// Finds the cluster key or an issued key.
     package func loadForClient() throws(LockstepError) -> SecretKey {
         guard var key = SecretKey(contents: try read()) else {

@@ -100,7 +100,7 @@ extension StateCollection {
     /// Writes all elements. The elements of a set or a map are sorted by their bytes, like those of the standard types.
     @inlinable
     public func write(to writer: inout WireWriter) throws {
-        guard !writer.unifiesNaN else { return try [UInt64(count), digest].write(to: &writer) }
+        guard !writer.isHashing else { return try [UInt64(count), digest].write(to: &writer) }
         try write(to: &writer, by: makeElementWriter()) { makeWriter { try $2.write(Self.key(of: $0, at: $1)) } }
     }
 

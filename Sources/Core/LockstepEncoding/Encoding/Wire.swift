@@ -102,7 +102,7 @@ extension WireWriter {
     mutating func writeTree<T: Encodable>(_ value: T) throws {
         guard calls < WireLimit.calls else { throw WireError.tooDeep(limit: WireLimit.calls) }
         if try writeData(value) { return }
-        let snapshot = calls == 0 && !unifiesNaN ? DeferredCollections.current : nil
+        let snapshot = calls == 0 && !isHashing ? DeferredCollections.current : nil
         let placeholders = snapshot?.count
         let node = TreeNode(TreeStore(nestedIn: self), depth: depth)
         try value.encode(to: TreeEncoder(node: node, calls: calls + 1, codingPath: []))

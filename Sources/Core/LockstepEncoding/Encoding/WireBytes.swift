@@ -17,7 +17,7 @@ extension WireWriter {
     public mutating func write(bytes: UnsafeRawBufferPointer, hash: () -> UInt64) throws {
         try spend(bytes: bytes.count)
         writeHead(.bytes, count: bytes.count)
-        if unifiesNaN, bytes.count >= Self.hashedBytesMin { writeFixed(hash()) } else { writeRaw(bytes) }
+        if isHashing, bytes.count >= Self.hashedBytesMin { writeFixed(hash()) } else { writeRaw(bytes) }
     }
 }
 

@@ -114,7 +114,7 @@ extension Float: WireCodable {
     public func write(to writer: inout WireWriter) {
         writer.room.reserve(5)
         writer.room.store(WireTag.float.rawValue)
-        writer.room.store(writer.unifiesNaN && isNaN ? Float.nan.bitPattern : bitPattern)
+        writer.room.store(writer.isHashing && isNaN ? Float.nan.bitPattern : bitPattern)
     }
 
     /// Reads the bits.
@@ -133,7 +133,7 @@ extension Double: WireCodable {
     public func write(to writer: inout WireWriter) {
         writer.room.reserve(9)
         writer.room.store(WireTag.double.rawValue)
-        writer.room.store(writer.unifiesNaN && isNaN ? Double.nan.bitPattern : bitPattern)
+        writer.room.store(writer.isHashing && isNaN ? Double.nan.bitPattern : bitPattern)
     }
 
     /// Reads the bits.

@@ -126,7 +126,7 @@ package struct WireSorter: ~Copyable {
             return order == 0 ? bytes.order($0.whole, $1.whole) < 0 : order < 0
         }
         let repeats = zip(sorted, sorted.dropFirst()).contains { bytes.order($0.key, $1.key) == 0 }
-        guard writer.unifiesNaN || !repeats else { throw WireError.ambiguous(type: "\(T.self)") }
+        guard writer.isHashing || !repeats else { throw WireError.ambiguous(type: "\(T.self)") }
         return sorted.map(\.whole)
     }
 }

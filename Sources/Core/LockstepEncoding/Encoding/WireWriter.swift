@@ -38,12 +38,10 @@ public struct WireWriter: ~Copyable, Sendable {
     ///
     /// The count also encodes a flag, because the compiler passes a writer with one more field in a slower way.
     @usableFromInline var elementsLeft: Int
-    /// True if all NaNs are written alike: for hashes, where a NaN's bits must not matter.
-    @inlinable package var unifiesNaN: Bool { elementsLeft <= Self.hashElementsMax }
 
-    /// True if the bytes only feed a hash. A value that keeps a digest of its contents may then write that digest in their place.
+    /// True if the bytes only feed a hash. All NaNs are then written alike, and a value may write the digest of its contents in their place.
     @_documentation(visibility: internal)
-    @inlinable public var isHashing: Bool { unifiesNaN }
+    @inlinable public var isHashing: Bool { elementsLeft <= Self.hashElementsMax }
     @inlinable static var hashElementsMax: Int { overdraftBit - 1 }
     @inlinable static var plainFlag: Int { 1 << 62 }
     /// The bit that is set in `elementsLeft` of either kind of writer once it has spent more than it had.
@@ -188,7 +186,7 @@ extension WireWriter {
 
     /// Counts bytes that follow in one piece; throws if they exceed the limit. In a hash, 64 of them count as one element.
     @inlinable
-    mutating func spend(bytes: Int) throws { try spend(unifiesNaN ? bytes / 64 : bytes) }
+    mutating func spend(bytes: Int) throws { try spend(isHashing ? bytes / 64 : bytes) }
 
     /// Writes an element of a container, and counts all its bytes against the limit. Strings and numbers do not count themselves.
     mutating func writeCountedElement(_ write: (inout WireWriter) throws -> Void) throws {

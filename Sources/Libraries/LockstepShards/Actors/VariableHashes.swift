@@ -41,7 +41,7 @@ public struct VariableHashes: Sendable {
     public func write<Value: Codable>(
         _ value: Value?, at variable: Int, named name: StaticString, to writer: inout WireWriter
     ) throws {
-        guard writer.unifiesNaN, !Self.isScalar(Value.self), let value else {
+        guard writer.isHashing, !Self.isScalar(Value.self), let value else {
             return try writer.writeField(name, value)
         }
         try writer.writeField(name, hash(of: value, at: variable))
@@ -52,7 +52,7 @@ public struct VariableHashes: Sendable {
     public func write<Value: Codable & WireCodable & BitwiseCopyable>(
         _ value: Value?, at variable: Int, named name: StaticString, to writer: inout WireWriter
     ) throws {
-        guard writer.unifiesNaN, !Self.isScalar(Value.self), let value else {
+        guard writer.isHashing, !Self.isScalar(Value.self), let value else {
             return try writer.writeField(name, value)
         }
         try writer.writeField(name, StateHasher.digest { try value.write(to: &$0) })

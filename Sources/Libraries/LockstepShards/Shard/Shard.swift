@@ -409,7 +409,7 @@ struct KeptOutcome: Codable, WireCodable, Sendable {
 
     func write(to writer: inout WireWriter) throws {
         // Only the writer of a hash unifies NaNs.
-        guard writer.unifiesNaN else { return try writer.write(outcome) }
+        guard writer.isHashing else { return try writer.write(outcome) }
         if case .result(let bytes) = outcome { try writer.write(bytes) } else { try writer.write(false) }
     }
 }

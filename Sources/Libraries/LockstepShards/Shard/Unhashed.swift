@@ -14,6 +14,6 @@ struct Unhashed<Value: Codable & Sendable>: Codable, WireCodable, Sendable {
 
     func write(to writer: inout WireWriter) throws {
         // Only the writer of a hash unifies NaNs.
-        if writer.unifiesNaN { try writer.write(false) } else { try writer.write(value) }
+        if writer.isHashing { try writer.write(false) } else { try writer.write(value) }
     }
 }

@@ -1,6 +1,6 @@
 import ArgumentParser
 import Glibc
-import Lockstep
+@_spi(Services) import Lockstep
 import LockstepBackup
 import LockstepConsole
 import LockstepFiles
@@ -137,7 +137,7 @@ struct UndoCommand: AsyncParsableCommand {
         let moment = until.map { "before \($0.text)" } ?? "at the end of the backup"
         if let topic = topics.first {
             let streams = try await past.streamsAtRest()
-            try await past.waitUntilReady()
+            try await past.waitUntilLoaded(groupsWithPrefix: service)
             guard try await streams.list().contains(where: { $0.name == topic }) else {
                 throw ProgramFailure(
                     "The topic \"\(topic)\" did not exist at that moment. Check the name and the time.")
@@ -146,7 +146,7 @@ struct UndoCommand: AsyncParsableCommand {
             Terminal.writeLine("The topic \"\(topic)\" and its consumer groups are as they were \(moment).")
         } else if let folder = folders.first {
             let files = try await past.files()
-            try await past.waitUntilReady()
+            try await past.waitUntilLoaded(groupsWithPrefix: service)
             guard try await files.attributes(of: folder, followingLink: false) != nil else {
                 throw ProgramFailure(
                     "\"\(folder)\" did not exist at that moment. Check the time, and leave the mount point out of the path."
@@ -158,7 +158,7 @@ struct UndoCommand: AsyncParsableCommand {
             var options = GroupOptions(durability: .everyMember)
             options.keyedStorage = .disk
             let namespace = try await past.namespace(options: options)
-            try await past.waitUntilReady()
+            try await past.waitUntilLoaded(groupsWithPrefix: service)
             // Only an append-only file can have the deadlines of fields.
             let dump = "\(scratch)/keys.aof"
             try await Exporter(namespace).write(to: dump, Progress { _ in })
@@ -170,15 +170,6 @@ struct UndoCommand: AsyncParsableCommand {
                 throw ProgramFailure("\(error)\nThe store refuses writes until you have run this command again.")
             }
             Terminal.writeLine("The keys are as they were \(moment).")
-        }
-    }
-}
-
-extension Node {
-    /// Waits for as long as the node loads its groups, which may take longer than a call may wait.
-    fileprivate func waitUntilReady() async throws {
-        while await report().groups.contains(where: { [.restoring, .recovering, .busy].contains($0.state) }), !hasLeft {
-            try await Task.sleep(for: .milliseconds(50))
         }
     }
 }

@@ -7,7 +7,7 @@ extension Finding {
         guard !settings.isEmpty else { return [] }
         do {
             // No node can run with issued credentials, so they are the settings of an operator or a client.
-            let isOfClient = (try? settings.clientConfiguration().key.loadForClient().grant) != nil
+            let isOfClient = (try? settings.clientConfiguration())?.key.isIssued == true
             let directory = isOfClient ? nil : try settings.configuration().dataDirectory
             let storage = directory.map { [ofDataDirectory($0)] } ?? []
             return settings.description.split(separator: "\n").map { .good("\($0).") } + storage

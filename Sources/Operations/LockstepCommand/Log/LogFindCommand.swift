@@ -11,8 +11,7 @@ struct LogFindCommand: ParsableCommand {
         abstract: "Print the commands of the store, and the other updates, that contain some words, with their times.",
         discussion: """
             A line has the time, the group, the version, and the command, or else the method with the first texts of its arguments. \
-            An update is written to the log before it \
-            runs, so the log also has the commands that have failed.
+            An update is written to the log before it runs, so the log also has the commands that have failed.
             """)
 
     /// The most matches that are kept in memory to be sorted.

@@ -52,18 +52,12 @@ extension Interpreter {
         -> [Int]
     {
         var found: [Int] = []
-        let count = list.count
-        var segment = (elements: ListElements(), start: 0)
-        var ranks = 0..<0
-        for offset in 0..<min(count, length) {
-            guard found.count < limit else { break }
-            let index = fromHead ? offset : count - 1 - offset
-            if !ranks.contains(index) {
-                segment = list.segment(at: index)
-                ranks = segment.start..<segment.start + segment.elements.count
-            }
-            if segment.elements[index - segment.start] == element { found.append(index) }
+        let count = min(list.count, length)
+        list.visit(fromHead ? 0..<count : list.count - count..<list.count, fromHead: fromHead) { index, other in
+            guard found.count < limit else { return false }
+            if other == element { found.append(index) }
             keys.work += 16
+            return true
         }
         return found
     }
@@ -156,7 +150,7 @@ extension Interpreter {
         let list = try keys.container(key) ?? ListValue()
         let range = Range(first, through: last, of: list.count)
         reply.array(range.count)
-        list.visit(range) { element in
+        list.visit(range) { _, element in
             reply.string(element)
             return !reply.isTruncated
         }

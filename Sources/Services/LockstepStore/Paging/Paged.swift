@@ -137,11 +137,9 @@ struct Paged<Elements: Segment>: Sendable {
         guard var rest = rest.take() else { return }
         let tailStart = headCount + rest.pagedCount
         rest.tailBytes += rewrite(&rest.tail, at: tailStart) ?? 0
-        if case let paged = range.clamped(to: headCount..<tailStart), !paged.isEmpty {
+        if let indices = Self.indices(ofPagesIn: range, of: rest, after: headCount) {
             let offset = rest.pages[0].start - headCount
-            let first = Self.index(ofPageAt: paged.lowerBound + offset, in: rest)
-            let last = Self.index(ofPageAt: paged.upperBound - 1 + offset, in: rest)
-            replacePages(first..<last + 1, of: &rest) { elements, page in rewrite(&elements, at: page.start - offset) }
+            replacePages(indices, of: &rest) { elements, page in rewrite(&elements, at: page.start - offset) }
         }
         self.rest = rest
         refillEnds()
@@ -193,16 +191,19 @@ struct Paged<Elements: Segment>: Sendable {
         rest.pages.indices.partitionPoint { rest.pages[$0].end > place }
     }
 
+    /// Returns the indices of the pages that overlap a range of ranks; nil if there is no such page.
+    private static func indices(ofPagesIn range: Range<Int>, of rest: Rest, after headCount: Int) -> Range<Int>? {
+        let paged = range.clamped(to: headCount..<headCount + rest.pagedCount)
+        guard !paged.isEmpty else { return nil }
+        let offset = rest.pages[0].start - headCount
+        let last = index(ofPageAt: paged.upperBound - 1 + offset, in: rest)
+        return index(ofPageAt: paged.lowerBound + offset, in: rest)..<last + 1
+    }
+
     /// Returns at least the bytes of the pages that overlap a range. Those elements would have to be read into memory.
     func pageBytes(in range: Range<Int>) -> Int {
-        guard let rest, case let paged = range.clamped(to: head.count..<head.count + rest.pagedCount), !paged.isEmpty
-        else { return 0 }
-        guard paged.count < rest.pagedCount else { return rest.pageBytes }
-        let offset = rest.pages[0].start - head.count
-        let first = Self.index(ofPageAt: paged.lowerBound + offset, in: rest)
-        return rest.pages[first...Self.index(ofPageAt: paged.upperBound - 1 + offset, in: rest)].reduce(0) {
-            $0 + $1.bytes
-        }
+        guard let rest, let indices = Self.indices(ofPagesIn: range, of: rest, after: head.count) else { return 0 }
+        return indices.count == rest.pages.count ? rest.pageBytes : rest.pages[indices].reduce(0) { $0 + $1.bytes }
     }
 
     // MARK: - Making pages
@@ -258,14 +259,20 @@ struct Paged<Elements: Segment>: Sendable {
         for index in rest.pages.indices {
             let page = rest.pages[index]
             var elements: Elements = attached.read(page)
-            if attached.isCopied {
-                // A segment is made of strings and numbers, which can always be encoded.
-                elements = (try? WireReader.value(in: WireWriter.bytes(of: elements))) ?? elements
-            }
+            if attached.isCopied { elements = Self.unshared(elements) }
             rest.pages[index] = target.add(elements, bytes: page.bytes, at: page.start)
         }
         self.rest = rest
         source = target
+    }
+
+    /// Returns equal elements that share no memory with the given elements.
+    private static func unshared(_ elements: Elements) -> Elements {
+        do {
+            return try WireReader.value(in: WireWriter.bytes(of: elements))
+        } catch {
+            preconditionFailure("a segment has only strings and numbers, and must be encodable: \(error)")
+        }
     }
 }
 
@@ -310,19 +317,22 @@ extension Paged: RandomAccessCollection {
         return elements.element(at: rank - start)
     }
 
-    /// Visits the elements of a range in order, until `body` returns false. It is faster than a subscript for each element.
-    func visit(_ range: Range<Int>, while body: (Element) -> Bool) {
-        var rank = range.lowerBound
-        while rank < range.upperBound {
-            let (elements, start) = segment(at: rank)
-            let end = Swift.min(range.upperBound, start + elements.count)
-            for place in rank - start..<end - start where !body(elements.element(at: place)) { return }
-            rank = end
+    /// Visits the elements of a range with their ranks, until `body` returns false. It is faster than a subscript for each element.
+    func visit(_ range: Range<Int>, fromHead: Bool = true, while body: (_ rank: Int, Element) -> Bool) {
+        var left = range
+        while !left.isEmpty {
+            let (elements, start) = segment(at: fromHead ? left.lowerBound : left.upperBound - 1)
+            let part = left.clamped(to: start..<start + elements.count)
+            for offset in 0..<part.count {
+                let rank = fromHead ? part.lowerBound + offset : part.upperBound - 1 - offset
+                guard body(rank, elements.element(at: rank - start)) else { return }
+            }
+            left = fromHead ? part.upperBound..<left.upperBound : left.lowerBound..<part.lowerBound
         }
     }
 
     /// Returns the end or the page that has a rank, with the rank of its first element.
-    func segment(at rank: Int) -> (elements: Elements, start: Int) {
+    private func segment(at rank: Int) -> (elements: Elements, start: Int) {
         guard rank >= head.count, let rest else { return (head, 0) }
         guard rank < head.count + rest.pagedCount else { return (rest.tail, head.count + rest.pagedCount) }
         let offset = rest.pages[0].start - head.count

@@ -254,4 +254,21 @@ extension Node {
     /// if let reason = await node.report().notReady { print("Send no requests to this node: \(reason)") }
     /// ```
     public func report() async -> NodeReport { await lifecycle.monitor.report() }
+
+    /// Returns when this node has read its snapshots, and has caught up in some groups, or when the node leaves.
+    ///
+    /// Loading may take longer than a call may wait. Its time grows with the data, so only the task's cancellation limits it.
+    ///
+    /// - Parameter prefix: The beginning of the names of those groups.
+    @_spi(Services)
+    public func waitUntilLoaded(groupsWithPrefix prefix: String) async throws {
+        let isLoading = { (group: NodeReport.Group) in
+            group.state == .restoring || group.name.hasPrefix(prefix) && [.recovering, .busy].contains(group.state)
+        }
+        while !hasLeft, case let report = await report(), !report.isLeaving {
+            // A node that is excluded while it loads reports no groups.
+            guard report.state == .joining || report.groups.contains(where: isLoading) else { return }
+            try await Task.sleep(for: .milliseconds(20))
+        }
+    }
 }

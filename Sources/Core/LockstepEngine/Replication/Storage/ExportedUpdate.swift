@@ -9,7 +9,7 @@ package struct ExportedUpdate {
     package var method: String?
     /// Nil if the entry calls no method, or its arguments are malformed. A batch has a map with `method` and `arguments` for each call.
     package var arguments: [Value]?
-    /// The method and the encoded arguments of each call.
+    /// The method and the encoded arguments of each call, for a reader that knows the actor's types.
     package var calls: [(method: String, arguments: [UInt8])] = []
 
     /// A value of the wire format.
