@@ -27,7 +27,7 @@ distributed actor Berth: ClientAware {
         return true
     }
 
-    @Query distributed func caller() -> SessionKey? { context.client }
+    distributed func caller() -> SessionKey? { context.client }
 
     func sessionEnded(_ session: SessionKey) {
         ends += 1

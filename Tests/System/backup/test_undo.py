@@ -6,6 +6,7 @@ import re
 import signal
 import subprocess
 import time
+from pathlib import Path
 
 import confluent_kafka as confluent
 import pytest
@@ -101,6 +102,23 @@ def test_the_status_and_the_doctor_show_an_interrupted_undo_until_it_is_run_agai
         until(lambda: "keys     10,000" in run_lockstep("status --cluster", store.cluster), "the status has the keys")
         status = run_lockstep("status --cluster", store.cluster)
         assert "has not finished" not in status and re.search(r"memory +[\d,]+ MiB of", status)
+
+
+def test_an_undo_needs_no_home_and_the_status_fails_when_the_store_does_not_serve():
+    with WindowStore() as store:
+        call = store.connect(0)
+        call("SET", "a", 1)
+        before = moment()
+        call("DEL", "a")
+        store.back_up("backup")
+        key = Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state", "lockstep/key")
+        homeless = {name: value for name, value in os.environ.items() if name not in ("HOME", "XDG_STATE_HOME")}
+        options = ["--until", before, "--keys", "--cluster", store.cluster]
+        run_lockstep("undo", store.path("backup"), *options, env={"LOCKSTEP_KEY_FILE": str(key)} | homeless, timeout=300)
+        assert call("GET", "a") == b"1"
+        store.kill(1, 2)
+        until(lambda: "does not serve" in run_lockstep("status --cluster", store.cluster, codes=(0, 1)), "the status names the outage")
+        run_lockstep("status --cluster", store.cluster, codes=(1,))
 
 
 def test_a_blocked_worker_gets_a_job_that_comes_back_without_asking_again():
