@@ -10,32 +10,36 @@
 
 enum { STACK_BYTES = 256 << 10 };
 
-// With another TLS model, a thread's first access may allocate, which a signal handler must not.
-static _Thread_local volatile struct {
+typedef volatile struct {
     const char *path;
     lockstep_crash_note note;
     bool is_prepared, has_written;
-} running __attribute__((tls_model("initial-exec")));
+} running_entry;
+
+// The model "initial-exec" would put all thread-local variables of the shared library into a reserve that has room for one copy.
+static _Thread_local running_entry running;
 
 static struct sigaction former[NSIG];
-static pthread_key_t stack_key;
-static bool has_stack_key;
+// A handler finds `running` by this key, because a thread's first access to that variable may allocate.
+static pthread_key_t running_key, stack_key;
+static bool has_keys;
 
-static void write_note(void) {
+static void write_note(running_entry *entry) {
     int saved = errno;
-    lockstep_crash_note note = running.note;
+    lockstep_crash_note note = entry->note;
     // There is no flush: a note lost in a power failure is written again by the next crash.
-    int file = open(running.path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    int file = open(entry->path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     if (file >= 0) {
-        running.has_written = write(file, &note, sizeof note) > 0;
+        entry->has_written = write(file, &note, sizeof note) > 0;
         close(file);
     }
     errno = saved;
 }
 
 static void handle(int number, siginfo_t *info, void *context) {
+    running_entry *entry = pthread_getspecific(running_key);
     // A signal from another process is no fault of the entry.
-    if (running.note.index != 0 && (info->si_code > 0 || info->si_pid == getpid())) write_note();
+    if (entry && entry->note.index != 0 && (info->si_code > 0 || info->si_pid == getpid())) write_note(entry);
     const struct sigaction *next = &former[number];
     if (next->sa_handler == SIG_DFL) {
         sigaction(number, next, NULL);
@@ -52,7 +56,8 @@ static void remove_stack(void *memory) {
 }
 
 static void install_handlers(void) {
-    has_stack_key = pthread_key_create(&stack_key, remove_stack) == 0;
+    has_keys = pthread_key_create(&running_key, NULL) == 0 && pthread_key_create(&stack_key, remove_stack) == 0;
+    if (!has_keys) return;
     for (const int *number = (const int[]){SIGILL, SIGTRAP, SIGSEGV, SIGBUS, SIGABRT, SIGFPE, 0}; *number; number++) {
         if (sigaction(*number, NULL, &former[*number]) != 0 || former[*number].sa_handler == SIG_IGN) continue;
         struct sigaction action = former[*number];
@@ -65,7 +70,7 @@ static void install_handlers(void) {
 // An endless recursion leaves no room for a handler on the thread's own stack.
 static void add_stack(void) {
     stack_t stack;
-    if (!has_stack_key || sigaltstack(NULL, &stack) != 0 || !(stack.ss_flags & SS_DISABLE)) return;
+    if (sigaltstack(NULL, &stack) != 0 || !(stack.ss_flags & SS_DISABLE)) return;
     stack = (stack_t){.ss_sp = malloc(STACK_BYTES), .ss_size = STACK_BYTES};
     if (stack.ss_sp && (sigaltstack(&stack, NULL) != 0 || pthread_setspecific(stack_key, stack.ss_sp) != 0)) {
         remove_stack(stack.ss_sp);
@@ -76,7 +81,7 @@ void lockstep_crash_begin(const char *path, uint64_t build, uint64_t term) {
     if (!running.is_prepared) {
         static pthread_once_t once = PTHREAD_ONCE_INIT;
         pthread_once(&once, install_handlers);
-        add_stack();
+        if (has_keys && pthread_setspecific(running_key, (void *)&running) == 0) add_stack();
         running.is_prepared = true;
     }
     running.path = path;
