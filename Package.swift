@@ -239,6 +239,7 @@ let package = Package(
         // Libraries: what programs build from replicated actors.
         .swift("Libraries/LockstepCollectives", ["Lockstep"]),
         .swift("Libraries/LockstepCoordination", ["Lockstep", "LockstepCollections", .deque, .logging]),
+        .swift("Libraries/LockstepObjects", ["Lockstep", "LockstepShards"]),
         .swift("Libraries/LockstepShards", ["Lockstep", "LockstepCollections", .deque, .logging]),
         .swift("Libraries/LockstepWorkflows", ["Lockstep", "LockstepShards", .logging]),
         .swift(
@@ -312,7 +313,8 @@ let package = Package(
                 "CLockstep", "Lockstep", "LockstepBackup", "LockstepCertificates", "LockstepCollectives",
                 "LockstepConsole",
                 "LockstepCoordination", "LockstepFabric", "LockstepFiles", "LockstepKafka", "LockstepLog",
-                "LockstepMirror", "LockstepMount", "LockstepPipelines", "LockstepProcesses", "LockstepRedis",
+                "LockstepMirror", "LockstepMount", "LockstepObjects", "LockstepPipelines", "LockstepProcesses",
+                "LockstepRedis",
                 "LockstepSettings", "LockstepShards", "LockstepStorage", "LockstepStore", "LockstepStreams",
                 "LockstepWorkflows", .argumentParser, .logging,
             ]),
@@ -322,7 +324,8 @@ let package = Package(
         .swift(
             "Bindings/LockstepLibrary",
             [
-                "CLockstepLibrary", "Lockstep", "LockstepCollectives", "LockstepCoordination", "LockstepPipelines",
+                "CLockstepLibrary", "Lockstep", "LockstepCollectives", "LockstepCoordination", "LockstepObjects",
+                "LockstepPipelines",
                 "LockstepSettings", "LockstepShards", .deque,
             ]),
 
@@ -411,6 +414,7 @@ let package = Package(
         .tests(
             "Libraries/LockstepByzantineTests",
             ["LockstepByzantine", "LockstepProcesses", "LockstepTesting", .nioCore, .nioEmbedded]),
+        .tests("Libraries/LockstepObjectsTests", ["LockstepObjects", "LockstepShards", "LockstepTesting"]),
         .tests("Libraries/LockstepCollectivesTests", ["Lockstep", "LockstepCollectives", "LockstepTesting"]),
         .tests(
             "Libraries/LockstepCoordinationTests",

@@ -1,18 +1,19 @@
-"""Lockstep for Python: replicated actors, locks, elections, barriers, collectives and pipelines.
+"""Lockstep for Python: replicated classes and actors, locks, elections, barriers, collectives and pipelines.
 
     import lockstep
 
     with lockstep.connect("store-6379") as client, client.lock("runway") as hold:
         print("This process has the lock, with the token", hold.token)
 
-`lockstep.torch`, `lockstep.transformers` and `lockstep.lightning` are for training.
+`lockstep.torch` and `lockstep.transformers` are for training.
 """
 
 from .calling import AsyncRemotePipeline, AsyncStream, RemotePipeline, Stream
-from .coordination import AsyncLock, Hold, Leader, Lock
+from .coordination import AsyncHold, AsyncLock, Hold, Leader, Lock
 from .errors import (
     BadInput,
     BarrierBroken,
+    Cancelled,
     Error,
     Forked,
     HoldLost,
@@ -32,26 +33,30 @@ from .errors import (
     TimedOut,
     UntypedMethodError,
 )
-from .groups import AsyncChanges, AsyncGroup, Change, Changes, Cursor, Group, Lagged
+from .groups import AsyncGroup, Change, Cursor, Group, Lagged
+from .objects import AsyncObjects, Objects, replicated
 from .pipelines import Pipeline, Stage, pipeline, stage
 from .processes import AsyncClient, AsyncMember, AsyncProcess, Client, Member, Process, connect, connect_async, join, join_async
 from .teams import Agreed, AsyncTeam, Team
+from .watches import AsyncWatch, Watch
 
 __all__ = [
     "Agreed",
-    "AsyncChanges",
     "AsyncClient",
     "AsyncGroup",
+    "AsyncHold",
     "AsyncLock",
     "AsyncMember",
+    "AsyncObjects",
     "AsyncProcess",
     "AsyncRemotePipeline",
     "AsyncStream",
     "AsyncTeam",
+    "AsyncWatch",
     "BadInput",
     "BarrierBroken",
+    "Cancelled",
     "Change",
-    "Changes",
     "Client",
     "Cursor",
     "Error",
@@ -68,6 +73,7 @@ __all__ = [
     "MethodError",
     "Mismatch",
     "NotExecuted",
+    "Objects",
     "OutcomeUnknown",
     "Overloaded",
     "ParticipantLost",
@@ -84,10 +90,12 @@ __all__ = [
     "Team",
     "TimedOut",
     "UntypedMethodError",
+    "Watch",
     "connect",
     "connect_async",
     "join",
     "join_async",
     "pipeline",
+    "replicated",
     "stage",
 ]

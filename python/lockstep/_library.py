@@ -11,7 +11,7 @@ from collections.abc import Callable
 from ctypes import POINTER, c_char_p, c_double, c_int, c_size_t, c_uint32, c_uint64, c_void_p
 from pathlib import Path
 
-from . import errors
+from . import _runtime
 
 
 def binary(name: str) -> Path:
@@ -152,6 +152,8 @@ SIGNATURES: dict[str, tuple[type | None, *tuple[type, ...]]] = {
     "is_held": (c_int, c_uint64),
     "until_ended": (Handle, c_uint64),
     "leader": (Handle, c_uint64, c_char_p),
+    "watch_leaders": (Handle, c_uint64, c_char_p),
+    "objects": (Handle, c_uint64, Bytes),
     "barrier": (Handle, c_uint64, c_char_p, c_size_t, c_double),
     "team": (Handle, c_uint64, c_char_p, POINTER(TeamOptions)),
     "census": (Handle, c_uint64, c_char_p),
@@ -181,16 +183,12 @@ SIGNATURES: dict[str, tuple[type | None, *tuple[type, ...]]] = {
 
 @functools.cache
 def library() -> ctypes.CDLL:
-    """Loads the library at its first use, so that a process may fork until then. ctypes releases the GIL during each call."""
-    path = binary("libLockstepLibrary.so")
+    """Loads the library at its first use in each process. ctypes releases the GIL during each call."""
     # A process has one C++ runtime. If that were the system's, a later import of a conda package might find it too old.
     # A Python without a runtime of its own uses the system's.
     with contextlib.suppress(OSError):
         ctypes.CDLL(str(Path(sys.base_prefix, "lib/libstdc++.so.6")))
-    try:
-        loaded = ctypes.CDLL(str(path))
-    except OSError as error:
-        raise errors.LockstepError("unsupportedHost", f"{error}. Install the wheel that `scripts/build --wheel` builds.") from None
+    loaded = _runtime.load(binary("libLockstepLibrary.so"))
     for name, (result, *parameters) in SIGNATURES.items():
         function = getattr(loaded, f"lockstep_{name}")
         function.restype = result
@@ -200,6 +198,9 @@ def library() -> ctypes.CDLL:
     make_method = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.py_object)(("PyInstanceMethod_New", ctypes.pythonapi))
     Handle.free = Handle.__del__ = make_method(loaded.lockstep_free)  # type: ignore[attr-defined]
     return loaded
+
+
+os.register_at_fork(after_in_child=library.cache_clear)
 
 
 def text(value: str, what: str) -> bytes:

@@ -1,18 +1,25 @@
-"""Locks, elections and barriers."""
+"""Locks and elections."""
 
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import dataclasses
-import threading
-import weakref
-from collections.abc import AsyncIterator, Callable
-from typing import Any, ClassVar
+import math
+import time
+from collections.abc import Awaitable, Callable, Generator
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast, overload
 
-from . import errors
-from ._library import Handle, library
-from ._operations import Steps, finish, run, run_async
+from . import errors, wire
+from ._library import Handle, Result, library, seconds
+from ._operations import Steps, check, finish, run, run_async
+
+if TYPE_CHECKING:
+    from .processes import _Process
+
+H = TypeVar("H", bound="_Hold")
+
+# The time between two looks at a lost hold that this process has not released yet.
+_PAUSE_SECONDS = 0.02
 
 
 @dataclasses.dataclass(frozen=True)
@@ -23,98 +30,195 @@ class Leader:
     term: int
 
 
-class Hold:
-    """One turn at a lock, or in an office.
+def leader_in(result: Result) -> Leader | None:
+    return None if (name := wire.decode(result.value)) is None else Leader(name, result.number)
+
+
+class _Hold:
+    def __init__(self, lock: _Lock[Any], handle: Handle, token: int) -> None:
+        self.token = token
+        self._lock = lock
+        self._handle = handle
+
+    @property
+    def is_lost(self) -> bool:
+        """True if another process may have the lock by now: this process has been cut off from its cluster, or has released the hold."""
+        return not library().lockstep_is_held(self._handle)
+
+    def _begin_release(self) -> Handle | None:
+        holds = self._lock._process._holds
+        if holds.get(self._lock._key) is not self:
+            raise RuntimeError(f"This hold of {self._lock._key} is released already. Release each hold once.")
+        del holds[self._lock._key]
+        # A fork that leaves its parent's `with` statement has nothing to release.
+        return library().lockstep_close(self._handle) if self._lock._process._is_own else None
+
+
+class Hold(_Hold):
+    """One acquisition of a lock, or one term in an office. It lasts until it is released or lost, even without a reference.
 
     Attributes:
         token: The fencing token or the term, which is greater than that of every earlier holder. Pass it to a storage that refuses
             smaller tokens, because a process can be stopped right after it has read `is_lost`.
     """
 
-    def __init__(self, handle: Handle, token: int) -> None:
-        self.token, self._handle, self._is_released = token, handle, False
+    def release(self) -> None:
+        """Releases the hold, from any thread. Raises `HoldLost` if another process may have had the lock meanwhile."""
+        if closing := self._begin_release():
+            run(finish(closing))
+
+
+class AsyncHold(_Hold):
+    """A `Hold` for asyncio."""
+
+    _guard: asyncio.Task[asyncio.Task[Any] | None] | None = None
+
+    def release(self) -> Awaitable[None]:
+        """Releases the hold at once, from any task. Awaiting the result waits for the cluster, and raises `HoldLost` after a loss."""
+        return _Release(self._begin_release())
+
+
+class _Release:
+    """An awaitable that need not be awaited, because the `release` of `asyncio.Lock` is a plain call."""
+
+    def __init__(self, closing: Handle | None) -> None:
+        self._closing = closing
+
+    def __await__(self) -> Generator[Any, None, None]:
+        if self._closing:
+            yield from run_async(finish(self._closing)).__await__()
+
+
+class _Lock(Generic[H]):
+    def __init__(self, process: _Process, key: str, timeout: float | None, begin: Callable[[float], Handle], hold: type[H]) -> None:
+        self._process = process
+        self._key = key
+        self._timeout = seconds(timeout)
+        self._begin = begin
+        self._hold_type = hold
+        self._waits: dict[int, Handle] = {}
+        self._is_cancelled = False
+
+    def cancel(self) -> None:
+        """Lets the present and all later waits through this object raise `Cancelled`. Any thread or signal handler may call it.
+
+        A hold that has been granted stays. To lead until a shutdown, also check a flag of your own in the body.
+        """
+        self._is_cancelled = True
+        for operation in list(self._waits.values()):
+            library().lockstep_cancel(operation)
+
+    def _try(self, blocking: bool, timeout: float | None) -> Steps[H | None]:
+        if not blocking and timeout not in (None, -1):
+            raise ValueError("A call with `blocking=False` does not wait. Leave its `timeout` out.")
+        if blocking and timeout in (None, -1):
+            return (yield from self._acquire(self._timeout))
+        try:
+            return (yield from self._acquire(seconds(timeout) if blocking else 0))
+        except errors.TimedOut:
+            return None
+
+    def _acquire(self, timeout: float) -> Steps[H]:
+        holds = self._process._holds
+        deadline = math.inf if timeout < 0 else time.monotonic() + timeout
+        rest = timeout
+        while not self._is_cancelled:
+            # A thread that has lost the lock may still be inside. `release` could not tell its hold from a second hold.
+            if (earlier := holds.get(self._key)) and earlier.is_lost:
+                if time.monotonic() >= deadline:
+                    raise errors.TimedOut("timedOut", f"This process has lost {self._key}, and has not released that hold. Release it.")
+                yield _PAUSE_SECONDS
+            elif hold := (yield from self._ask(rest)):
+                if holds.setdefault(self._key, hold) is hold:
+                    return hold
+                hold._handle.free()
+            rest = timeout if timeout < 0 else max(0, deadline - time.monotonic())
+        raise errors.Cancelled("cancelled", f"The wait for {self._key} was cancelled. To wait again, ask the client for a new object.")
+
+    def _ask(self, timeout: float) -> Steps[H | None]:
+        """Waits for the cluster's grant. Returns None after `cancel`."""
+        operation = self._begin(timeout)
+        self._waits[operation.value] = operation
+        try:
+            if self._is_cancelled:
+                library().lockstep_cancel(operation)
+            result = yield operation
+        finally:
+            del self._waits[operation.value]
+        if self._is_cancelled:
+            operation.free()
+            return None
+        return self._hold_type(self, operation, check(result).number)
 
     @property
-    def is_lost(self) -> bool:
-        """True if another process may have the turn by now: this process has been cut off from its cluster, or has released the turn."""
-        return not library().lockstep_is_held(self._handle)
+    def _hold(self) -> H:
+        if not (hold := self._process._holds.get(self._key)):
+            raise RuntimeError(f"This client or member does not hold {self._key}. Call `release` once after each `acquire`.")
+        return cast(H, hold)
 
 
-class _Turns:
-    """The means to take turns at one lock or office."""
+class Lock(_Lock[Hold]):
+    """A lock or an office of the cluster, with the methods of `threading.Lock`. Any thread may release it, and it is not reentrant."""
 
-    # The turns of this process, by their owner, key, and thread or task. They are weak, because an interrupt can skip a removal.
-    _taken: ClassVar[weakref.WeakValueDictionary[tuple[object, ...], Hold]] = weakref.WeakValueDictionary()
+    @overload
+    def acquire(self) -> Hold: ...
+    @overload
+    def acquire(self, blocking: bool = True, timeout: float | None = None) -> Hold | None: ...
+    def acquire(self, blocking: bool = True, timeout: float | None = None) -> Hold | None:
+        """Waits for the lock, and returns the hold.
 
-    def __init__(self, owner: int, key: str, acquire: Callable[[], Handle]) -> None:
-        self._owner, self._key, self._begin = owner, key, acquire
+        With `blocking=False` or a `timeout` in seconds, the result is None if the lock was not free in time. Otherwise the call waits as
+        a `with` statement does, and raises `TimedOut` after the timeout of the lock.
+        """
+        return run(self._try(blocking, timeout))
 
-    def _acquire(self, holder: int) -> Steps[Hold]:
-        if (known := self._taken.get((self._owner, self._key, holder))) and not known._is_released:
-            message = f"This thread or task holds {self._key} already, and would wait for itself. Enter it once."
-            raise errors.LockstepError("reentrant", message)
-        handle = self._begin()
-        hold = self._taken[self._owner, self._key, holder] = Hold(handle, (yield from finish(handle)).number)
-        return hold
-
-
-class Lock(_Turns):
-    """A lock or an office, which a `with` statement holds. Threads may share the object."""
-
-    def __init__(self, owner: int, key: str, acquire: Callable[[], Handle]) -> None:
-        super().__init__(owner, key, acquire)
-        self._holds: dict[int, Hold] = {}
+    def release(self) -> None:
+        """Releases the hold that this client or member has. See `Hold.release`. Raises `RuntimeError` if there is no hold."""
+        self._hold.release()
 
     def __enter__(self) -> Hold:
-        hold = self._holds[threading.get_ident()] = run(self._acquire(threading.get_ident()))
-        return hold
+        return self.acquire()
 
     def __exit__(self, *exception: object) -> None:
-        run(_release(self._holds.pop(threading.get_ident())))
+        self.release()
 
 
-class AsyncLock(_Turns):
-    """A lock or an office, which an `async with` statement holds. The body is cancelled at a loss. Tasks may share the object."""
+class AsyncLock(_Lock[AsyncHold]):
+    """A `Lock` for asyncio. If the lock is lost, the body of its `async with` statement is cancelled."""
 
-    def __init__(self, owner: int, key: str, acquire: Callable[[], Handle]) -> None:
-        super().__init__(owner, key, acquire)
-        self._scopes: dict[int, contextlib.AbstractAsyncContextManager[Hold]] = {}
+    @overload
+    async def acquire(self) -> AsyncHold: ...
+    @overload
+    async def acquire(self, blocking: bool = True, timeout: float | None = None) -> AsyncHold | None: ...
+    async def acquire(self, blocking: bool = True, timeout: float | None = None) -> AsyncHold | None:
+        """See `Lock.acquire`."""
+        return await run_async(self._try(blocking, timeout))
 
-    async def __aenter__(self) -> Hold:
-        hold = await (scope := self._scope()).__aenter__()
-        self._scopes[id(asyncio.current_task())] = scope
+    def release(self) -> Awaitable[None]:
+        """See `Lock.release` and `AsyncHold.release`."""
+        return self._hold.release()
+
+    async def __aenter__(self) -> AsyncHold:
+        hold = await self.acquire()
+        body = asyncio.current_task()
+        assert body
+        hold._guard = asyncio.create_task(_cancel_at_loss(hold, body))
         return hold
 
-    async def __aexit__(self, *exception: Any) -> None:
-        await self._scopes.pop(id(asyncio.current_task())).__aexit__(*exception)
-
-    @contextlib.asynccontextmanager
-    async def _scope(self) -> AsyncIterator[Hold]:
-        hold = await run_async(self._acquire(id(asyncio.current_task())))
-        try:
-            # The timeout cancels the body after a loss. Releasing then raises `HoldLost` in its place.
-            async with asyncio.timeout(None) as scope:
-                watch = asyncio.create_task(_expire_at_loss(hold, scope))
-                try:
-                    yield hold
-                finally:
-                    watch.cancel()
-        finally:
-            await run_async(_release(hold))
+    async def __aexit__(self, *exception: object) -> None:
+        hold = self._hold
+        release = hold.release()
+        # A guard that has ended has cancelled the body. The release raises `HoldLost` in place of that cancellation.
+        if (guard := hold._guard) and not guard.cancel() and not guard.cancelled() and (body := guard.result()):
+            body.uncancel()
+        await release
 
 
-def _release(hold: Hold) -> Steps[None]:
-    hold._is_released = True
-    try:
-        # A child that leaves its parent's `with` statement has nothing to release.
-        with contextlib.suppress(errors.Forked):
-            yield from finish(library().lockstep_close(hold._handle))
-    finally:
-        hold._handle.free()
-
-
-async def _expire_at_loss(hold: Hold, scope: asyncio.Timeout) -> None:
+async def _cancel_at_loss(hold: AsyncHold, body: asyncio.Task[Any]) -> asyncio.Task[Any] | None:
+    """Waits for the end of a hold. After a loss it cancels the task of the body, and returns that task."""
     try:
         await run_async(finish(library().lockstep_until_ended(hold._handle)))
     except errors.LockstepError:
-        scope.reschedule(0)
+        body.cancel()
+        return body
+    return None

@@ -39,7 +39,7 @@ class OutcomeUnknown(LockstepError):
 
 
 class SchemaMismatch(LockstepError):
-    """A generated module does not fit the running actor."""
+    """A generated module does not fit the running actor, or a replicated class does not fit a stored state."""
 
 
 class SessionExpired(LockstepError):
@@ -48,6 +48,10 @@ class SessionExpired(LockstepError):
 
 class HoldLost(LockstepError):
     """A lock or an office may have passed to another process while this process had it."""
+
+
+class Cancelled(LockstepError):
+    """A wait for a lock or an office has ended, because the program has called `cancel`."""
 
 
 class BarrierBroken(LockstepError):
@@ -97,7 +101,7 @@ class Overloaded(LockstepError):
 
 
 class Forked(LockstepError):
-    """This process is a fork of a process that has used Lockstep."""
+    """A client or a member belongs to the process from which this process was forked. Connect again."""
 
 
 class MethodError(Error):

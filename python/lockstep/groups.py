@@ -11,8 +11,9 @@ from collections.abc import Coroutine, Iterable
 from typing import Any, ClassVar, Generic, Literal, Self, TypeVar
 
 from . import errors, wire
-from ._library import Bytes, Call, Handle, RawCursor, count, library, seconds, text
+from ._library import Bytes, Call, Handle, RawCursor, Result, count, library, seconds, text
 from ._operations import Steps, awaitable, blocking, check, finish, run, run_async
+from .watches import AsyncWatch, Watch
 
 T = TypeVar("T")
 C = TypeVar("C")
@@ -120,44 +121,6 @@ class Lagged:
     cursor: Cursor
 
 
-class _Changes(Generic[C]):
-    def __init__(self, watch: Handle, group: _Group[C]) -> None:
-        self._watch, self._group = watch, group
-
-    def _next(self, timeout: float | None = None) -> Steps[Change[C] | Lagged]:
-        """Waits for the next change. Raises `TimedOut` after `timeout` seconds."""
-        operation = library().lockstep_next(self._watch, seconds(timeout))
-        result = yield from finish(operation)
-        cursor = Cursor(result.cursor.version, result.cursor.index, result.cursor.history)
-        if not result.value_size:
-            return Lagged(cursor)
-        return Change(_decode(result.value, self._group._actor.change, "A change"), cursor)
-
-
-class Changes(_Changes[C]):
-    """The changes of a group, each once and in order, also through a failover. The iteration never ends by itself."""
-
-    def next(self, timeout: float | None = None) -> Change[C] | Lagged:
-        """Waits for the next change. Raises `TimedOut` after `timeout` seconds."""
-        return run(self._next(timeout))
-
-    def __iter__(self) -> Self:
-        return self
-
-    def __next__(self) -> Change[C] | Lagged:
-        return self.next()
-
-
-class AsyncChanges(_Changes[C]):
-    """`Changes` for asyncio. A wait that is cancelled loses no change."""
-
-    def __aiter__(self) -> Self:
-        return self
-
-    async def __anext__(self) -> Change[C] | Lagged:
-        return await run_async(self._next())
-
-
 class _Group(Generic[C]):
     _actor: ClassVar[Actor]
 
@@ -224,6 +187,10 @@ class _Group(Generic[C]):
         yield from finish(watch)
         return watch  # type: ignore[no-any-return]
 
+    def _change_in(self, result: Result) -> Change[C] | Lagged:
+        cursor = Cursor(result.cursor.version, result.cursor.index, result.cursor.history)
+        return Change(_decode(result.value, self._actor.change, "A change"), cursor) if result.value_size else Lagged(cursor)
+
 
 class Group(_Group[C]):
     """A client's session with a group. Threads may share it. The session ends when the object is no longer referenced."""
@@ -233,9 +200,9 @@ class Group(_Group[C]):
 
     outcome = blocking(_Group._outcome)
 
-    def changes(self, *, after: Cursor | None = None, shard: int | None = None) -> Changes[C]:
-        """Returns the changes that the group publishes from now on, or after a cursor that was read before."""
-        return Changes(run(self._watch(after, shard)), self)
+    def changes(self, *, after: Cursor | None = None, shard: int | None = None) -> Watch[Change[C] | Lagged]:
+        """Returns the changes that the group publishes from now on, or after a cursor, each once and in order."""
+        return Watch(run(self._watch(after, shard)), self, self._change_in)
 
 
 class AsyncGroup(_Group[C]):
@@ -246,6 +213,6 @@ class AsyncGroup(_Group[C]):
 
     outcome = awaitable(_Group._outcome)
 
-    async def changes(self, *, after: Cursor | None = None, shard: int | None = None) -> AsyncChanges[C]:
-        """Returns the changes that the group publishes from now on, or after a cursor that was read before."""
-        return AsyncChanges(await run_async(self._watch(after, shard)), self)
+    async def changes(self, *, after: Cursor | None = None, shard: int | None = None) -> AsyncWatch[Change[C] | Lagged]:
+        """Returns the changes that the group publishes from now on, or after a cursor, each once and in order."""
+        return AsyncWatch(await run_async(self._watch(after, shard)), self, self._change_in)

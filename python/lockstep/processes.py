@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import atexit
-import contextlib
 import ctypes
+import functools
 import os
 import re
 import weakref
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, ParamSpec, Self, TypeVar
 
@@ -16,14 +16,17 @@ from . import wire
 from ._library import Handle, count, library, seconds, text
 from ._operations import Steps, awaitable, blocking, finish, run, run_async
 from .calling import AsyncRemotePipeline, RemotePipeline
-from .coordination import AsyncLock, Leader, Lock
+from .coordination import AsyncHold, AsyncLock, Hold, Leader, Lock, _Hold, leader_in
 from .groups import AsyncGroup, Group
+from .objects import AsyncObjects, Objects
 from .pipelines import Pipeline
 from .teams import AsyncTeam, LossPolicy, Team
+from .watches import AsyncWatch, Watch
 
 G = TypeVar("G", bound=Group[Any])
 AG = TypeVar("AG", bound=AsyncGroup[Any])
 P = TypeVar("P", bound="_Process")
+C = TypeVar("C")
 A = ParamSpec("A")
 
 Setting = str | float | Sequence[str] | None
@@ -53,7 +56,16 @@ def _settings(settings: dict[str, Setting]) -> Any:
 class _Process:
     def __init__(self, handle: Handle, first_view: int) -> None:
         self._handle, self._first_view = handle, first_view
+        # The hold of each lock and office, which any thread may release.
+        self._holds: dict[str, _Hold] = {}
+        self._objects: dict[type, Any] = {}
+        self._opener = os.getpid()
         _open_processes.add(self)
+
+    @property
+    def _is_own(self) -> bool:
+        """False in a fork of the process that has opened this object."""
+        return self._opener == os.getpid()
 
     @classmethod
     def _open(cls: type[P], handle: Handle) -> Steps[P]:
@@ -62,21 +74,25 @@ class _Process:
     def _close(self) -> Steps[None]:
         """Leaves the cluster, which frees this process's locks. Nothing happens the second time."""
         _open_processes.discard(self)
-        # Closing fails only if there is nothing to close, as in a fork.
-        yield library().lockstep_close(self._handle)
+        if self._is_own:
+            # Closing fails only if there is nothing to close.
+            yield library().lockstep_close(self._handle)
 
-    def _lock(self, name: str, timeout: float | None) -> Handle:
-        return library().lockstep_lock(self._handle, text(name, "name"), seconds(timeout))  # type: ignore[no-any-return]
+    def _lock(self, name: str) -> Callable[[float], Handle]:
+        return functools.partial(library().lockstep_lock, self._handle, text(name, "name"))
 
-    def _campaign(self, office: str, candidate: str, timeout: float | None) -> Handle:
-        names = text(office, "office"), text(candidate, "candidate")
-        return library().lockstep_campaign(self._handle, *names, seconds(timeout))  # type: ignore[no-any-return]
+    def _campaign(self, office: str, candidate: str) -> Callable[[float], Handle]:
+        return functools.partial(library().lockstep_campaign, self._handle, text(office, "office"), text(candidate, "candidate"))
 
     def _leader(self, office: str) -> Steps[Leader | None]:
         """Returns the present leader of an office; None if there is none."""
         operation = library().lockstep_leader(self._handle, text(office, "office"))
-        result = yield from finish(operation)
-        return None if (name := wire.decode(result.value)) is None else Leader(name, result.number)
+        return leader_in((yield from finish(operation)))
+
+    def _watch_leaders(self, office: str) -> Steps[Handle]:
+        watch: Handle = library().lockstep_watch_leaders(self._handle, text(office, "office"))
+        yield from finish(watch)
+        return watch
 
     def _census(self, team: str) -> Steps[tuple[int, int]]:
         """Returns the number of a team's participants, and the number of those that wait to form or to join the team."""
@@ -84,7 +100,13 @@ class _Process:
         participants, waiting = wire.decode((yield from finish(operation)).value)
         return participants, waiting
 
-    def _barrier(self, name: str, parties: int, timeout: float | None) -> Steps[int]:
+    def _barrier(self, name: str, parties: int, *, timeout: float | None = None) -> Steps[int]:
+        """Returns when `parties` callers have arrived. The result is the barrier's generation, which only grows.
+
+        Raises:
+            TimedOut: The other parties have not arrived within `timeout` seconds.
+            BarrierBroken: A party that waited has died or given up.
+        """
         operation = library().lockstep_barrier(self._handle, text(name, "name"), count(parties, "parties"), seconds(timeout))
         return int((yield from finish(operation)).number)
 
@@ -104,29 +126,27 @@ class Process(_Process):
     close = blocking(_Process._close)
     leader = blocking(_Process._leader)
     census = blocking(_Process._census)
+    barrier = blocking(_Process._barrier)
+
+    def objects(self, kind: type[C]) -> Objects[C]:
+        """Returns the objects of a class that is marked `@lockstep.replicated`, by key."""
+        return self._objects.get(kind) or self._objects.setdefault(kind, Objects(self._handle, kind))  # type: ignore[no-any-return]
 
     def lock(self, name: str, *, timeout: float | None = None) -> Lock:
-        """Holds a lock during a `with` statement. Waiting threads and processes get the lock in the order in which they have asked.
+        """Returns the lock of a name. Waiting threads and processes get the lock in the order in which they have asked.
 
-        Raises:
-            TimedOut: The lock was not free within `timeout` seconds. With 0, only a free lock is taken.
-            HoldLost: At the end of the statement, if another process may have had the lock meanwhile.
+        A `with` statement raises `TimedOut` if the lock was not free within `timeout` seconds. With 0, only a free lock is taken.
+        The end of the statement raises `HoldLost` if another process may have had the lock meanwhile.
         """
-        return Lock(self._handle.value, f'the lock "{name}"', lambda: self._lock(name, timeout))
+        return Lock(self, f'the lock "{name}"', timeout, self._lock(name), Hold)
 
     def election(self, office: str, candidate: str, *, timeout: float | None = None) -> Lock:
-        """Waits to be elected, and is the leader of an office during a `with` statement. It raises as `lock` does."""
-        return Lock(self._handle.value, f'the office "{office}"', lambda: self._campaign(office, candidate, timeout))
+        """Returns an office as a lock, whose holder is the leader. Other processes see the leader under the name `candidate`."""
+        return Lock(self, f'the office "{office}"', timeout, self._campaign(office, candidate), Hold)
 
-    @contextlib.contextmanager
-    def barrier(self, name: str, parties: int, *, timeout: float | None = None) -> Iterator[int]:
-        """Begins a `with` statement when `parties` callers have arrived. The value is the barrier's generation, which only grows.
-
-        Raises:
-            TimedOut: The other parties have not arrived within `timeout` seconds.
-            BarrierBroken: A party that waited has died or given up.
-        """
-        yield run(self._barrier(name, parties, timeout))
+    def leaders(self, office: str) -> Watch[Leader | None]:
+        """Returns the present leader of an office, and then each later leader. An element is None while the office is free."""
+        return Watch(run(self._watch_leaders(office)), self, leader_in)
 
     def team(
         self, team: str, size: int, *, name: str | None = None, on_loss: LossPolicy = "continue", minimum_size: int = 1, timeout: float = 60
@@ -158,19 +178,23 @@ class AsyncProcess(_Process):
     close = awaitable(_Process._close)
     leader = awaitable(_Process._leader)
     census = awaitable(_Process._census)
+    barrier = awaitable(_Process._barrier)
+
+    def objects(self, kind: type[C]) -> AsyncObjects[C]:
+        """See `Process.objects`."""
+        return self._objects.get(kind) or self._objects.setdefault(kind, AsyncObjects(self._handle, kind))  # type: ignore[no-any-return]
 
     def lock(self, name: str, *, timeout: float | None = None) -> AsyncLock:
         """See `Process.lock`."""
-        return AsyncLock(self._handle.value, f'the lock "{name}"', lambda: self._lock(name, timeout))
+        return AsyncLock(self, f'the lock "{name}"', timeout, self._lock(name), AsyncHold)
 
     def election(self, office: str, candidate: str, *, timeout: float | None = None) -> AsyncLock:
         """See `Process.election`."""
-        return AsyncLock(self._handle.value, f'the office "{office}"', lambda: self._campaign(office, candidate, timeout))
+        return AsyncLock(self, f'the office "{office}"', timeout, self._campaign(office, candidate), AsyncHold)
 
-    @contextlib.asynccontextmanager
-    async def barrier(self, name: str, parties: int, *, timeout: float | None = None) -> AsyncIterator[int]:
-        """See `Process.barrier`."""
-        yield await run_async(self._barrier(name, parties, timeout))
+    async def leaders(self, office: str) -> AsyncWatch[Leader | None]:
+        """See `Process.leaders`."""
+        return AsyncWatch(await run_async(self._watch_leaders(office)), self, leader_in)
 
     async def team(
         self, team: str, size: int, *, name: str | None = None, on_loss: LossPolicy = "continue", minimum_size: int = 1, timeout: float = 60
@@ -233,7 +257,7 @@ class _Member(_Process):
 
 
 class Member(Process, _Member):
-    """A member of a cluster that has locks, elections, barriers, teams and pipelines, and no other actors."""
+    """A member of a cluster that has replicated objects, locks, elections, barriers, teams and pipelines, and no Swift actors of yours."""
 
 
 class AsyncMember(AsyncProcess, _Member):

@@ -8,6 +8,7 @@ To accelerate, each rank is a single process. The ranks divide the batches of ea
 from __future__ import annotations
 
 import contextlib
+import copy
 import dataclasses
 import functools
 import itertools
@@ -24,10 +25,9 @@ from torch.utils.data import SequentialSampler
 from transformers.trainer_callback import ExportableState, ProgressCallback
 
 from .torch import _ranks
-from .torch._attributes import Attributes
 from .torch._gradients import Gradients
 from .torch._job import Job
-from .torch._replica import Replica
+from .torch._replica import Replica, Stateful
 from .torch._sampler import Batch, ElasticSampler, checksum_of, seeded
 
 __all__ = ["Seq2SeqTrainer", "Seq2SeqTrainingArguments", "Trainer", "TrainingArguments"]
@@ -44,8 +44,16 @@ _OWN_OPTIONS = (
     *("output_dir", "logging_dir", "run_name", "resume_from_checkpoint", "local_rank", "disable_tqdm", "log_level", "report_to"),
     *("dataloader_num_workers", "dataloader_prefetch_factor", "_name_or_path", "architectures", "transformers_version"),
 )
-# The attributes that a model's configuration gets on the rank that saves the model.
-_SET_BY_SAVING = ("architectures", "dtype")
+# A rank calls these methods again for the batch of a dead rank, or never. An override that counts its calls would change the training.
+_METHODS_OF_THE_LOOP = (
+    *("training_step", "_prepare_inputs", "get_batch_samples", "_run_epoch", "_inner_training_loop"),
+    *("get_train_dataloader", "_get_dataloader", "_get_train_sampler"),
+)
+# The classes that may have those methods, because a test trains each of them through the death of a rank.
+_TESTED_CLASSES = (
+    *("transformers.trainer.Trainer", "lockstep.transformers.Trainer"),
+    *("trl.trainer.sft_trainer.SFTTrainer", "trl.trainer.dpo_trainer.DPOTrainer"),
+)
 # The entries that Trainer's own `log` adds.
 _ADDED_BY_LOG = ("epoch", "step", "num_input_tokens_seen", "train_runtime", "train_tokens_per_second")
 
@@ -171,12 +179,28 @@ class Trainer(transformers.Trainer):
     """A Trainer that goes on when a rank dies, and takes the rank back when it is restarted.
 
     A step has the same batches whichever ranks live. For another subclass of Trainer, put this class first among the bases, as
-    `Seq2SeqTrainer` does, and do the same for its arguments.
+    `Seq2SeqTrainer` does, and do the same for its arguments, whose class needs `@dataclass`.
+
+    Raises:
+        ValueError: A subclass overrides the training step or the loader, and no test of Lockstep covers that subclass.
     """
+
+    _shared: tuple[Stateful, ...] = ()
+
+    def share(self, *objects: Stateful) -> None:
+        """Declares further state that is the same on all ranks, such as a teacher model. A restarted rank takes it from the others."""
+        self._shared += objects
 
     def create_accelerator_and_postprocess(self) -> None:
         if not isinstance(self.args, TrainingArguments):
             raise TypeError("Lockstep's Trainer needs its own arguments. Import `TrainingArguments` from `lockstep.transformers` too.")
+        for base in type(self).__mro__:
+            overridden = [name for name in _METHODS_OF_THE_LOOP if name in vars(base)]
+            if overridden and f"{base.__module__}.{base.__qualname__}" not in _TESTED_CLASSES:
+                raise ValueError(
+                    f"{base.__qualname__} overrides `{overridden[0]}`, so the death of a rank could change Lockstep's training. Override "
+                    '`compute_loss` instead, or follow "Use the plain backend" in docs/python/pytorch.md.'
+                )
         self._job = Job.of_framework(self.args.ddp_timeout)
         super().create_accelerator_and_postprocess()
 
@@ -195,7 +219,7 @@ class Trainer(transformers.Trainer):
             output = super().train(None if self._job.is_late else resume_from_checkpoint, None, *arguments, **keywords)
         # The program goes on to save the model on the first rank, which therefore must be a live rank.
         if self._replica:
-            self._replica.finish()
+            self._replica.finish(is_complete=True)
         _ranks.gather(self._job, None)
         return output
 
@@ -233,7 +257,7 @@ class Trainer(transformers.Trainer):
             counters=_Counters(self),
             options=compared | self._sampler._description(),
             seek=lambda seconds: self._sampler._seek(*self._next_round, seconds),
-            attributes=Attributes(self._job, self.model, self.callback_handler.callbacks, ignored=_SET_BY_SAVING),
+            shared=self._shared,
         )
         self._replica.join()
 
@@ -270,12 +294,21 @@ class Trainer(transformers.Trainer):
         self.current_gradient_accumulation_steps = len(self._batches) / size
         totals = torch.zeros(3, dtype=torch.float64)
         tokens_before = self.state.num_input_tokens_seen
-        for number in self._gradients.accumulate(len(self._batches), 1 / size, [totals]):
-            batch = self._batches[number].load()
+
+        def train_on(batch: Any, number: int) -> Any:
             with seeded(self.args.seed, self.state.global_step, number, 0):
                 self._is_in_batch = True
                 loss = training_step(model, batch, num_items_in_batch)
                 self._is_in_batch = False
+            return loss
+
+        assert self._replica
+        if self._replica.is_comparison_due:
+            with self._replica.comparing_gradients():
+                train_on(copy.deepcopy(self._batches[0].load()), 0)
+        for number in self._gradients.accumulate(len(self._batches), 1 / size, [totals]):
+            batch = self._batches[number].load()
+            loss = train_on(batch, number)
             super()._track_num_input_tokens(batch)
             totals += totals.new_tensor([float(loss), self.floating_point_ops(batch), self.state.num_input_tokens_seen - tokens_before])
             self.state.num_input_tokens_seen = tokens_before

@@ -50,6 +50,49 @@ extension [UInt8] {
     }
 }
 
+/// A `lockstep_frame`, with the bytes that follow it.
+struct Frame {
+    let head: lockstep_frame
+    let key: [UInt8]
+    let state: [UInt8]
+
+    func append(to bytes: inout [UInt8]) {
+        withUnsafeBytes(of: head) { bytes += $0 }
+        bytes += key
+        bytes += state
+    }
+}
+
+extension Frame {
+    init(kind: lockstep_verdict, version: UInt64 = 0, key: [UInt8] = [], state: [UInt8] = []) {
+        let head = lockstep_frame(
+            version: version, ticket: 0, kind: kind.rawValue, turn_milliseconds: 0, key_size: UInt32(key.count),
+            state_size: UInt32(state.count))
+        self.init(head: head, key: key, state: state)
+    }
+}
+
+extension [Frame] {
+    init(_ frames: lockstep_bytes) throws {
+        var rest = try [UInt8](frames)[...]
+        func take(_ count: Int) throws -> ArraySlice<UInt8> {
+            guard count <= rest.count else { throw Misuse("The last frame is cut short. Pass the size of all frames.") }
+            defer { rest = rest.dropFirst(count) }
+            return rest.prefix(count)
+        }
+        self = []
+        while !rest.isEmpty {
+            let head = try take(MemoryLayout<lockstep_frame>.size).withUnsafeBytes {
+                $0.loadUnaligned(as: lockstep_frame.self)
+            }
+            append(
+                Frame(
+                    head: head, key: [UInt8](try take(Int(head.key_size))),
+                    state: [UInt8](try take(Int(head.state_size)))))
+        }
+    }
+}
+
 /// Returns the structure that the caller has passed.
 func required<Value>(_ pointer: UnsafePointer<Value>?) throws -> Value {
     guard let pointer else { throw Misuse("The pointer to a \(Value.self) is NULL. Pass its address.") }
@@ -253,6 +296,7 @@ final class CResult: @unchecked Sendable {
         case let error as LockstepError: (error.code.description, error.message)
         case let error as CollectiveError: (error.code.rawValue, error.message)
         case let error as PipelineError: (error.code.rawValue, error.message)
+        case is InheritedHandle: (String(cString: forked.error_code), String(cString: forked.error_message))
         case is CancellationError: ("cancelled", "The operation was cancelled.")
         default: ("invalid", "\(error)")
         }
@@ -266,7 +310,7 @@ final class CResult: @unchecked Sendable {
         var result = lockstep_result()
         result.error_code = text("forked")
         result.error_message = text(
-            "This process is a fork of a process that has used Lockstep, whose threads it lacks. Fork before the first use, or start the process anew, as the method \"spawn\" of Python's multiprocessing does."
+            "This process is a fork, and lacks the threads of its parent's clients and members. In Python, connect again after the fork. In C, fork before the first use of the library."
         )
         return result
     }

@@ -1,5 +1,6 @@
 import Lockstep
 import LockstepCoordination
+import Synchronization
 
 /// A lock or an office that the caller has. A task waits inside the scoped form, because only that form notices a loss.
 private final class OpenHold: Resource {
@@ -80,6 +81,26 @@ private final class OpenHold: Resource {
     }
 }
 
+private final class LeaderWatch: Watch {
+    private let position: Mutex<Election.Leaders.Iterator>
+
+    init(_ election: Election) { position = Mutex(election.leaders.makeAsyncIterator()) }
+
+    func next() async throws -> Outcome {
+        var next = position.withLock { $0 }
+        guard let leader = try await next.next() else { throw CancellationError() }
+        var outcome = try Outcome(leader)
+        outcome.whenRead = { [self, next] in position.withLock { $0 = next } }
+        return outcome
+    }
+}
+
+extension Outcome {
+    fileprivate init(_ leader: Leader?) throws {
+        self.init(value: try WireWriter.bytes(of: leader?.name), number: leader?.term.value ?? 0)
+    }
+}
+
 @_cdecl("lockstep_lock")
 package func acquireLock(_ process: UInt64, _ name: UnsafePointer<CChar>?, _ timeout: Double) -> UInt64 {
     Handles.begin {
@@ -128,7 +149,20 @@ package func askForLeader(_ handle: UInt64, _ office: UnsafePointer<CChar>?) -> 
             let leader = try await process.coordinate(office, timeout: nil) { coordination, _ in
                 try await coordination.election(office).leader
             }
-            return Outcome(value: try WireWriter.bytes(of: leader?.name), number: leader?.term.value ?? 0)
+            return try Outcome(leader)
+        }
+    }
+}
+
+@_cdecl("lockstep_watch_leaders")
+package func watchLeaders(_ handle: UInt64, _ office: UnsafePointer<CChar>?) -> UInt64 {
+    Handles.begin {
+        let process: any Process = try Handles.opened(handle, as: "client or member")
+        let office = try String(text: office)
+        return {
+            try await process.coordinate(office, timeout: nil) { coordination, _ in
+                Outcome(opened: LeaderWatch(coordination.election(office)))
+            }
         }
     }
 }

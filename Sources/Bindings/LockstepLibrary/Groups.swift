@@ -82,8 +82,12 @@ private struct Invocation {
     }
 }
 
-/// The place of a reader in a group's changes. It moves on only when the caller has got a change.
-private final class Watch: Resource {
+/// The place of a reader in a sequence. It moves on only when the caller has got an element.
+protocol Watch: Resource {
+    func next() async throws -> Outcome
+}
+
+private final class ChangeWatch: Watch {
     let position: Mutex<Changes<DynamicActor.Change>.Iterator>
 
     init(_ group: DynamicActor.Handle, after cursor: ChangeCursor?) {
@@ -185,7 +189,7 @@ package func askForOutcome(_ handle: UInt64, _ call: lockstep_bytes, _ timeout: 
 package func openWatch(_ handle: UInt64, _ after: UnsafePointer<lockstep_cursor>?) -> UInt64 {
     Handles.begin {
         let cursor = after.map { ChangeCursor($0.pointee) }
-        let watch = Watch(try (Handles.opened(handle, as: "group") as OpenActor).group, after: cursor)
+        let watch = ChangeWatch(try (Handles.opened(handle, as: "group") as OpenActor).group, after: cursor)
         return { Outcome(opened: watch) }
     }
 }
@@ -193,7 +197,7 @@ package func openWatch(_ handle: UInt64, _ after: UnsafePointer<lockstep_cursor>
 @_cdecl("lockstep_next")
 package func nextChange(_ handle: UInt64, _ timeout: Double) -> UInt64 {
     Handles.begin {
-        let watch: Watch = try Handles.opened(handle, as: "watch")
+        let watch: any Watch = try Handles.opened(handle, as: "watch")
         guard let timeout = Duration(timeout: timeout) else { return { try await watch.next() } }
         return {
             let reading = Task.immediate { try await watch.next() }
@@ -206,7 +210,7 @@ package func nextChange(_ handle: UInt64, _ timeout: Double) -> UInt64 {
                 return try await withTaskCancellationHandler(
                     operation: { try await reading.value }, onCancel: reading.cancel)
             } catch is CancellationError where !Task.isCancelled {
-                throw LockstepError(.timedOut, "The group has published no change within \(timeout). Wait again.")
+                throw LockstepError(.timedOut, "The watch has seen no change within \(timeout). Wait again.")
             }
         }
     }

@@ -3,15 +3,27 @@ import Glibc
 import Lockstep
 import Synchronization
 
+/// The use of a handle that the parent of this process has got from another copy of the library.
+struct InheritedHandle: Error {}
+
 /// The operations that callers have handles of. A handle is a number, so a stale one gives an error instead of a crash.
 enum Handles {
     private static let operations = Mutex<[UInt64: Operation]>([:])
-    private static let last = Atomic<UInt64>(0)
+    /// The handles begin with the number of the process, because a fork may load a fresh copy of the library.
+    private static let first = UInt64(getpid()) << serialBits
+    /// The bits that count the handles. A process number takes at most 22 bits.
+    private static let serialBits: UInt64 = 42
+    private static let last = Atomic<UInt64>(first)
     private static let isForked = Atomic(false)
     private static let watchesForks = pthread_atfork(nil, nil) { Handles.isForked.store(true, ordering: .relaxed) } == 0
 
     /// True in the child of a process that has used the library. Another thread may have held any lock at the fork.
     static var areLost: Bool { watchesForks && isForked.load(ordering: .relaxed) }
+
+    /// Returns true for a handle that another process has got.
+    static func isInherited(_ handle: UInt64) -> Bool {
+        areLost || handle >> serialBits != 0 && handle >> serialBits != first >> serialBits
+    }
 
     /// Begins an operation.
     ///
@@ -44,6 +56,7 @@ enum Handles {
     /// Returns the thing that an operation has opened.
     static func opened<Thing>(_ handle: UInt64, as kind: String) throws -> Thing {
         guard let thing = Self[handle]?.result?.outcome.opened as? Thing else {
+            if isInherited(handle) { throw InheritedHandle() }
             throw Misuse(
                 "The handle \(handle) is not an open \(kind): it is closed, or it is of another kind. Open one, and wait for that."
             )
@@ -63,7 +76,7 @@ package func waitForOperation(_ handle: UInt64, _ timeout: Double, _ fields: Uns
     -> Int32
 {
     guard let operation = Handles[handle] else {
-        fields?.pointee = Handles.areLost ? CResult.forked : unknown.fields
+        fields?.pointee = Handles.isInherited(handle) ? CResult.forked : unknown.fields
         return 1
     }
     guard let result = operation.wait(upTo: Duration(timeout: timeout)) else { return 0 }

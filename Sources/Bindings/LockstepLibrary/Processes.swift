@@ -1,6 +1,7 @@
 @_spi(Services) import Lockstep
 import LockstepCollectives
 import LockstepCoordination
+import LockstepObjects
 import LockstepPipelines
 import LockstepSettings
 import Synchronization
@@ -14,12 +15,16 @@ protocol Process: Resource {
     func coordinate<Value: Sendable>(_ key: String, timeout: Duration?, _ work: Work<Value>) async throws -> Value
 
     func collectives() async throws -> Collectives
+
+    func replicatedObjects() async throws -> ReplicatedObject.Sharded
 }
 
 extension Node: Process {
     func coordinate<Value: Sendable>(_ key: String, timeout: Duration?, _ work: Work<Value>) async throws -> Value {
         try await work(coordination(), timeout)
     }
+
+    func replicatedObjects() async throws -> ReplicatedObject.Sharded { try await objects() }
 
     func close() async throws { await leave() }
 }
@@ -30,6 +35,7 @@ final class ClientProcess: Process {
     private let coordination = Mutex<Coordination?>(nil)
     /// The attempt to open the sessions. It outlasts a caller that gives up, so that callers with short timeouts succeed in the end.
     private let opening = Mutex<Task<Coordination, any Error>?>(nil)
+    private let objects = Mutex<ReplicatedObject.Sharded?>(nil)
 
     init(_ client: Client) { self.client = client }
 
@@ -66,6 +72,13 @@ final class ClientProcess: Process {
 
     func collectives() async throws -> Collectives { try await Collectives(client) }
 
+    func replicatedObjects() async throws -> ReplicatedObject.Sharded {
+        if let known = objects.withLock({ $0 }) { return known }
+        let opened = try await client.objects()
+        objects.withLock { $0 = opened }
+        return opened
+    }
+
     func close() async throws { await client.close() }
 }
 
@@ -97,7 +110,7 @@ package func joinCluster(_ settings: UnsafePointer<UnsafePointer<CChar>?>?) -> U
             let node = try await Node.join(configuration)
             do {
                 let view = await node.views.first { _ in true }
-                _ = try await (node.coordination(), node.collectives(), node.hostPipelines())
+                _ = try await (node.coordination(), node.collectives(), node.hostPipelines(), node.objects())
                 return Outcome(opened: node, number: view?.number ?? 0)
             } catch {
                 await node.leave()

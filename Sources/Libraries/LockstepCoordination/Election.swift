@@ -90,7 +90,7 @@ public struct Election: Sendable {
         }
 
         /// Reads the leaders.
-        public struct Iterator: AsyncIteratorProtocol {
+        public struct Iterator: AsyncIteratorProtocol, Sendable {
             fileprivate let office: String
             fileprivate let coordinator: Coordinator.Handle
             fileprivate var changes: Changes<Coordinator.Change>.Iterator

@@ -34,17 +34,87 @@ def test_one_thread_has_a_lock_at_a_time(client, name):
 
 
 def test_a_taken_lock_times_out_and_is_not_reentrant(client, cluster, name):
-    with client.lock(name), lockstep.connect(cluster) as other:
-        with pytest.raises(TimeoutError), other.lock(name, timeout=0.05):
-            pass
-        with pytest.raises(lockstep.LockstepError, match="holds the lock"), client.lock(name):
-            pass
-    for _ in range(2):
-        with (lock := client.lock(name, timeout=0)), pytest.raises(TimeoutError), lockstep.connect(cluster).lock(name, timeout=0):
-            pass
-        with lock as hold:
-            pass
-        assert hold.is_lost
+    with client.lock(name) as hold, lockstep.connect(cluster) as other:
+        for process in (client, other):
+            with pytest.raises(TimeoutError), process.lock(name, timeout=0.05):
+                pass
+            with pytest.raises(TimeoutError):
+                process.lock(name, timeout=0).acquire()
+            assert process.lock(name).acquire(blocking=False) is process.lock(name).acquire(timeout=0.05) is None
+    assert hold.is_lost and client.lock(name).acquire(blocking=False).token > hold.token
+
+
+def test_any_thread_releases_a_lock_and_only_once(client, name):
+    lock = client.lock(name)
+    with ThreadPoolExecutor(1) as other:
+        hold = lock.acquire()
+        other.submit(hold.release).result()
+        other.submit(lock.__enter__).result()
+        with pytest.raises(RuntimeError, match="released already"):
+            hold.release()
+        lock.__exit__(None, None, None)
+    with pytest.raises(RuntimeError, match="does not hold"):
+        lock.release()
+
+
+def test_a_hold_without_a_reference_lasts(client, cluster, name):
+    client.lock(name).acquire()
+    gc.collect()
+    with lockstep.connect(cluster) as other:
+        assert not other.lock(name).acquire(timeout=0.3)
+        client.lock(name).release()
+        assert other.lock(name).acquire(blocking=False)
+
+
+def test_any_task_releases_a_lock_even_without_awaiting_the_release(cluster, name):
+    async def main():
+        async with await lockstep.connect_async(cluster) as client:
+            lock = client.lock(name)
+            await asyncio.create_task(lock.acquire())
+            assert not await lock.acquire(blocking=False)
+            lock.release()
+            await asyncio.create_task(lock.__aenter__())
+            await lock.__aexit__(None, None, None)
+            await (await lock.acquire(timeout=20)).release()
+
+    asyncio.run(main())
+
+
+def test_a_process_takes_a_lost_lock_again_only_after_its_release(processes, client, cluster, name):
+    source = """
+        import os, signal, sys, lockstep, pytest
+        lock = lockstep.connect(sys.argv[1], session_timeout=1).lock(sys.argv[2])
+        lock.acquire()
+        print("holds")
+        os.kill(os.getpid(), signal.SIGSTOP)
+        assert not lock.acquire(timeout=0.2)
+        with pytest.raises(lockstep.HoldLost):
+            lock.release()
+        print(lock.acquire().is_lost)
+        """
+    holder = processes.python(source, cluster, name)
+    assert holder.stdout.readline() == "holds\n"
+    with client.lock(name):
+        holder.send_signal(signal.SIGCONT)
+    assert holder.stdout.readline() == "False\n"
+
+
+@pytest.mark.parametrize("setup", ["import gevent.monkey; gevent.monkey.patch_all()", ""], ids=["patched", "plain"])
+def test_greenlets_take_turns_at_a_lock_and_meet_at_a_barrier(processes, cluster, name, setup):
+    source = f"""
+        {setup}
+        import sys, gevent, lockstep
+        client, inside = lockstep.connect(sys.argv[1]), []
+        def work():
+            client.barrier(sys.argv[2], 20, timeout=60)
+            with client.lock(sys.argv[2], timeout=60) as hold:
+                inside.append(hold)
+                gevent.sleep(0.001)
+                assert inside.pop() is hold
+        gevent.joinall([gevent.spawn(work) for _ in range(20)], raise_error=True)
+        print(gevent.wait(timeout=60))
+        """
+    assert processes.python(source, cluster, name).stdout.read() == "True\n"
 
 
 def test_the_first_lock_of_a_client_times_out_while_the_cluster_is_silent(processes, name):
@@ -61,19 +131,42 @@ def test_the_first_lock_of_a_client_times_out_while_the_cluster_is_silent(proces
             pass
 
 
-def test_an_election_names_its_leader(client, name):
+def test_an_election_names_its_leader_and_a_watcher_sees_each_leader(client, name):
+    leaders = client.leaders(name)
+    assert next(leaders) is None
+    with pytest.raises(lockstep.TimedOut):
+        leaders.next(timeout=0.05)
     with client.election(name, "ann") as hold:
-        assert client.leader(name) == lockstep.Leader("ann", hold.token)
-    assert client.leader(name) is None
+        assert client.leader(name) == leaders.next(20) == lockstep.Leader("ann", hold.token)
+    assert client.leader(name) is leaders.next(20) is None
 
 
-def test_a_barrier_lets_its_parties_go_on_together(client, name):
-    def wait(_):
-        with client.barrier(name, 3) as generation:
-            return generation
+def test_a_cancelled_campaign_gives_up_its_place(client, cluster, name):
+    async def main():
+        async with await lockstep.connect_async(cluster) as other:
+            election = other.election(name, "cy")
+            asyncio.get_running_loop().call_later(0.1, election.cancel)
+            with pytest.raises(lockstep.Cancelled):
+                await election.acquire()
+            assert (await anext(await other.leaders(name))).name == "ann"
 
+    with lockstep.connect(cluster) as other, ThreadPoolExecutor(1) as thread:
+        with client.election(name, "ann"):
+            election = other.election(name, "bob")
+            campaign = thread.submit(election.acquire)
+            asyncio.run(main())
+            election.cancel()
+            assert isinstance(campaign.exception(20), lockstep.Cancelled)
+        with pytest.raises(lockstep.Cancelled):
+            election.acquire()
+        assert client.election(name, "ann").acquire(timeout=20)
+
+
+def test_a_barrier_lets_its_parties_go_on_together_and_no_party_alone(client, name):
     with ThreadPoolExecutor(3) as threads:
-        assert len(set(threads.map(wait, range(3)))) == 1
+        assert len(set(threads.map(lambda _: client.barrier(name, 3), range(3)))) == 1
+    with pytest.raises(lockstep.TimedOut):
+        client.barrier(name, 3, timeout=0.05)
 
 
 def test_a_store_has_locks_and_teams(processes, name, tmp_path):
@@ -176,21 +269,22 @@ def test_ctrl_c_ends_a_wait(processes, client, cluster, name):
         assert (waiter.stdout.read(), waiter.wait()) == ("interrupted\n", 0)
 
 
-def test_a_fork_gets_an_error_and_leaves_its_parent_alone(processes, cluster, name):
+def test_a_fork_connects_anew_and_leaves_the_client_of_its_parent_alone(processes, cluster, name):
     source = """
-        import asyncio, os, sys, lockstep
-        client = lockstep.connect(sys.argv[1])
-        with client.election(sys.argv[2], "parent"):
+        import asyncio, os, sys, lockstep, pytest
+        async def leader():
+            return await (await lockstep.connect_async(sys.argv[1])).leader(sys.argv[2])
+        with lockstep.connect(sys.argv[1]) as client, client.election(sys.argv[2], "parent"):
+            asyncio.run(leader())
             if not os.fork():
-                for attempt in [lambda: client.leader("a"), lockstep.connect, lambda: asyncio.run(lockstep.connect_async())]:
-                    try:
-                        attempt()
-                    except lockstep.Forked as error:
-                        print("spawn" in str(error))
+                own = lockstep.connect(sys.argv[1])
+                with pytest.raises(lockstep.Forked, match="connect again"):
+                    client.leader("a")
+                print(own.leader(sys.argv[2]).name, asyncio.run(leader()).name)
                 sys.exit(0)
             print(os.wait()[1], client.leader(sys.argv[2]).name)
         """
-    assert processes.python(source, cluster, name).stdout.read() == "True\nTrue\nTrue\n0 parent\n"
+    assert processes.python(source, cluster, name).stdout.read() == "parent parent\n0 parent\n"
 
 
 def test_wrong_settings_and_arguments_are_named(client, name):
@@ -198,8 +292,8 @@ def test_wrong_settings_and_arguments_are_named(client, name):
         lockstep.connect(name, cal_timeout=1)
     with pytest.raises(lockstep.TimedOut, match="No member"):
         lockstep.connect(name, join_timeout=0.05)
-    with pytest.raises(ValueError, match="parties"), client.barrier(name, -1):
-        pass
+    with pytest.raises(ValueError, match="parties"):
+        client.barrier(name, -1)
     with pytest.raises(ValueError, match="zero"):
         client.leader("a\0b")
     client.close()

@@ -6,6 +6,7 @@ import os
 import re
 import signal
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import lockstep
@@ -150,6 +151,24 @@ def test_the_batches_of_an_async_stage_overlap_and_a_withdrawn_batch_is_cancelle
 
     served = Served(processes, tmp_path, source)
     asyncio.run(main())
+
+
+def test_a_plain_generator_that_waits_holds_up_no_other_stream_and_keeps_its_thread(processes, tmp_path):
+    source = """
+        import threading, lockstep
+        barrier = threading.Barrier(3)
+
+        def pieces():
+            for _ in range(5):
+                barrier.wait(60)
+                yield threading.get_ident()
+
+        generate = lockstep.stage(name="generate", workers=1, concurrency=3)(lambda numbers: [pieces() for _ in numbers])
+        app = lockstep.pipeline(name="app")(lambda number: generate(number))
+        """
+    with lockstep.connect(Served(processes, tmp_path, source).cluster) as client, ThreadPoolExecutor(3) as callers:
+        streams = list(callers.map(lambda number: list(client.pipeline("app")(number)), range(3)))
+    assert [each == [each[0]] * 5 for each in streams] == [True] * 3
 
 
 def test_the_stream_of_the_article(processes, tmp_path):

@@ -5,7 +5,6 @@ import sys
 import textwrap
 from pathlib import Path
 
-import numpy
 import pytest
 from conftest import COMMAND
 
@@ -36,7 +35,6 @@ def common_report(capfd):
     """Returns the report of three ranks that have each died once, and have ended with the same bits."""
     output = capfd.readouterr().err
     assert sorted(re.findall(r"Rank (\d) (\w+) .*starts again", output)) == [(rank, "was") for rank in "012"]
-    assert "was restarted without" not in output
     first, *others = (torch.load(f"rank-{rank}.pt") for rank in range(3))
     torch.testing.assert_close(others, [first, first], rtol=0, atol=0)
     return first
@@ -56,138 +54,63 @@ def test_trainer_outlives_deaths_in_a_checkpoint_an_evaluation_and_a_step_and_ma
     assert all(Path(f"ranks/checkpoint-{step}/trainer_state.json").exists() for step in (1, 8))
 
 
-@pytest.mark.parametrize("optimization", ["automatic", "manual"])
-def test_lightning_outlives_the_death_of_each_rank(run, capfd, optimization):
-    assert run("with_lightning.py", optimization) == 0
-    report = common_report(capfd)
-    assert len(list(Path("ranks").glob("lightning_logs/version_0/checkpoints/*.ckpt"))) == 3
-    if optimization == "automatic":
-        assert run("with_lightning.py", optimization, ranks=0) == 0
-        torch.testing.assert_close(report, torch.load("reference.pt"))
-
-
-@pytest.mark.parametrize("setup", ["lightning", "trainer", "loop"])
+@pytest.mark.parametrize("setup", ["trainer", "loop"])
 def test_a_death_does_not_change_the_weights_of_a_changing_setup(run, setup):
     for fate in ("calm", "kill"):
         assert run("with_changing_setups.py", setup, fate, ranks=2) == 0
     torch.testing.assert_close([torch.load(f"kill-{rank}.pt") for rank in range(2)], [torch.load("calm-0.pt")] * 2)
-    if setup == "lightning":
-        calm, killed = (Path(fate, "lightning_logs/version_0/metrics.csv").read_text().split() for fate in ("calm", "kill"))
-        assert (killed[:7], killed[-7:]) == (calm[:7], calm[-7:])
-
-
-def test_lightning_gives_a_restarted_rank_the_plain_attributes_and_names_those_that_are_lost(run, capfd):
-    for fate in ("calm", "kill"):
-        assert run("with_attributes.py", fate) == 0
-    torch.testing.assert_close(*([torch.load(f"{fate}-{rank}.pt") for rank in range(3)] for fate in ("kill", "calm")))
-    assert re.findall(r"Warning: Rank (.) was restarted without the present values of (.*), which", capfd.readouterr().err) == [
-        (rank, '"self.by_lambda", "self.last_loss"') for rank in "01"
-    ]
 
 
 @pytest.mark.parametrize("setup", ["trainer", "loop"])
-def test_trainer_and_a_loop_give_a_restarted_rank_the_plain_attributes(run, setup):
-    for fate in ("calm", "kill"):
+def test_a_restarted_rank_returns_with_declared_state_and_is_refused_without_it(run, capfd, setup):
+    for fate in ("calm", "declared", "undeclared", "read later"):
         assert run("with_annealing.py", setup, fate, ranks=2) == 0
-    torch.testing.assert_close(*([torch.load(f"{fate}-{rank}.pt") for rank in range(2)] for fate in ("kill", "calm")))
+        output = capfd.readouterr().err
+        is_refused = fate in ("undeclared", "read later")
+        assert ("Declare all state" in output) == ("Rank 0 has ended with the code 1, because it differs" in output) == is_refused
+        assert Path(f"{fate}-0.pt").exists() != is_refused
+        torch.testing.assert_close(torch.load(f"{fate}-1.pt"), torch.load("calm-1.pt"))
 
 
-def test_lightning_names_the_training_metrics_that_lack_batches(run, capfd):
+def test_a_restarted_rank_without_a_sampler_warns_that_it_was_not_compared(run, capfd):
     source = """
-        import os, lightning, lockstep.lightning, torch
-        class Model(lightning.LightningModule):
-            def __init__(self):
-                super().__init__()
-                self.layer = torch.nn.Linear(1, 1)
-            def training_step(self, batch):
-                if os.environ["RANK"] == "0" and self.global_step == 6:
-                    os.kill(os.getpid(), 9)
-                self.log("shared", batch.mean(), on_epoch=True, sync_dist=True)
-                self.log("local", batch.mean(), on_step=False, on_epoch=True)
-                self.log("of a step", batch.mean())
-                self.log("on purpose", batch.mean(), on_epoch=True, sync_dist=True, rank_zero_only=True)
-                return self.layer(batch).sum()
-            def configure_optimizers(self):
-                return torch.optim.SGD(self.parameters())
-        trainer = lightning.Trainer(strategy=lockstep.lightning.ElasticStrategy(), max_epochs=3, logger=False)
-        trainer.fit(Model(), torch.utils.data.DataLoader(torch.ones(8, 1)))
+        import sys, lockstep.torch, torch
+        sys.path.append(sys.argv[1])
+        import faults
+        torch.distributed.init_process_group("lockstep")
+        network = torch.nn.Linear(1, 1)
+        model = lockstep.torch.ElasticDDP(network, torch.optim.SGD(network.parameters()))
+        for step in model.steps(3):
+            faults.die({0: 1}.get(step))
+            model(torch.ones(1)).backward()
+            faults.wait_for_return()
         """
-    assert run(write(source), ranks=2) == 0
-    output = capfd.readouterr().err
-    assert re.findall(r'In epoch (.), these training metrics .* "shared" \((.*?)\)', output) == [("1", "6 of 8 batches")]
-    # Each of the two ranks is the oldest for a while.
-    assert output.count("The training metrics ['local'] cover only the batches of one rank") == 2
-    assert output.count("each step's values of ['shared'] lack the batch of that rank") == 1
-    assert not re.search(r"of a step['\"]|'on purpose'", output)
+    assert run(write(source), PROGRAMS, ranks=2) == 0
+    assert capfd.readouterr().err.count("Lockstep cannot check") == 1
 
 
-def test_lightning_combines_metrics_by_name_and_counts_each_batch_of_all_ranks_once(run):
-    source = """
-        import os, lightning, lockstep.lightning, torch, torchmetrics
-        RANK = int(os.environ["RANK"])
-        OF_EPOCH = {"on_step": False, "on_epoch": True, "sync_dist": True}
-        class Model(lightning.LightningModule):
-            def __init__(self):
-                super().__init__()
-                self.layer = torch.nn.Linear(1, 1)
-                self.total = torchmetrics.SumMetric()
-                self.in_hooks = torchmetrics.SumMetric()
-            def log_in_own_order(self, prefix):
-                self.log_dict(dict(sorted({f"{prefix} a": 1.0 + RANK, f"{prefix} b": 100.0}.items(), reverse=RANK == 1)), sync_dist=True)
-                self.log(f"{prefix} of {RANK}", 10.0 + RANK, sync_dist=True)
-            def on_train_batch_start(self, batch, _):
-                self.in_hooks(batch)
-            def training_step(self, batch):
-                for name in sorted(["mean", "sum", "max"], reverse=RANK == 1):
-                    self.log(name, batch.mean(), reduce_fx=name, **OF_EPOCH)
-                self.log(f"epoch of {RANK}", 7.0, **OF_EPOCH)
-                if batch != 9:
-                    self.log("skipped", batch.mean(), sync_dist=True)
-                self.log_in_own_order("step")
-                self.total(batch)
-                self.log("total", self.total, on_step=False, on_epoch=True)
-                return self.layer(batch).sum()
-            def on_train_batch_end(self, output, batch, number):
-                assert self.trainer.callback_metrics["skipped"] == [1, 4.5, 6][number]
-                self.log("hook", batch.sum(), reduce_fx="sum", **OF_EPOCH)
-                self.log("step of hook", batch.sum(), reduce_fx="sum", sync_dist=True)
-                self.in_hooks(batch)
-            def on_train_epoch_end(self):
-                self.log_in_own_order("end")
-                self.log("in hooks", self.in_hooks)
-            def configure_optimizers(self):
-                return torch.optim.SGD(self.parameters())
-        stopping = lightning.pytorch.callbacks.EarlyStopping("end of 1")
-        strategy = lockstep.lightning.ElasticStrategy()
-        trainer = lightning.Trainer(strategy=strategy, max_epochs=2, logger=False, callbacks=[stopping])
-        trainer.fit(Model(), torch.utils.data.DataLoader(torch.tensor([[1.0], [9.0], [4.0], [5.0], [6.0]])))
-        metrics = {name: float(value) for name, value in trainer.callback_metrics.items()}
-        # Only rank 0 has a batch of its own in the last step.
-        assert metrics == {
-            **{"mean": 5, "sum": 25, "max": 9, "epoch of 0": 7, "epoch of 1": 7, "total": 25, "hook": 25, "in hooks": 50},
-            **{"skipped": 6, "step a": 1, "step b": 100, "step of 0": 10, "step of 1": 11, "step of hook": 6},
-            **{"end a": 1.5, "end b": 100, "end of 0": 10, "end of 1": 11},
-        }, metrics
-        assert stopping.best_score == 11
+@pytest.mark.timeout(400)
+@pytest.mark.parametrize("method", ["SFT", "DPO"])
+def test_a_trainer_of_trl_outlives_a_death_and_its_admission_sends_only_the_adapter(run, method):
+    for fate in ("calm", "kill"):
+        assert run("with_trl.py", method, fate, ranks=2) == 0
+    torch.testing.assert_close([torch.load(f"kill-{rank}.pt") for rank in range(2)], [torch.load("calm-0.pt")] * 2, rtol=1e-3, atol=1e-6)
+    sent, trainable, frozen = map(int, Path("kill-bytes").read_text().split())
+    assert trainable < sent <= 2 * trainable < frozen
+
+
+@pytest.mark.parametrize("method", ["training_step", "get_train_dataloader"])
+def test_an_untested_subclass_that_overrides_the_step_or_the_loader_is_refused(run, capfd, method):
+    source = f"""
+        import lockstep.transformers, torch, transformers
+        class Buffering(transformers.Trainer):
+            {method} = None
+        class Trainer(lockstep.transformers.Trainer, Buffering):
+            pass
+        Trainer(torch.nn.Linear(1, 1), lockstep.transformers.TrainingArguments("output", use_cpu=True))
         """
-    assert run(write(source), ranks=2) == 0
-
-
-@pytest.mark.filterwarnings("ignore:The PyTorch API of nested tensors")
-def test_large_attributes_mapped_files_and_tensors_without_plain_memory_are_not_compared(tmp_path):
-    from lockstep.torch._attributes import _is_plain
-
-    words = {str(number): number for number in range(10_000)}
-    assert _is_plain(words)
-    for value in [
-        [words, words],
-        [torch.empty(3 << 20), torch.empty(3 << 20)],
-        numpy.empty(3 << 20),
-        numpy.memmap(tmp_path / "table", mode="w+", shape=1),
-        torch.empty(3, device="meta"),
-        torch.nested.nested_tensor([torch.ones(1), torch.ones(2)]),
-    ]:
-        assert not _is_plain(value)
+    assert run(write(source), ranks=0) == 1
+    assert f"ValueError: Buffering overrides `{method}`" in capfd.readouterr().err
 
 
 def test_trainer_says_once_that_the_metrics_of_a_subclass_cover_one_rank(run, capfd):
@@ -285,10 +208,28 @@ def test_the_command_ends_and_says_whether_the_job_has_finished(run, place, code
     assert run(write(source), place, ranks=2) == code
 
 
+@pytest.mark.parametrize(("other", "code"), [("dies", 1), ("stops", 0), ("finishes", 0)])
+def test_a_rank_that_exits_in_its_loop_does_not_make_the_command_succeed(run, other, code):
+    source = """
+        import os, sys, time, lockstep.torch, torch
+        torch.distributed.init_process_group("lockstep")
+        network = torch.nn.Linear(1, 1)
+        for step in lockstep.torch.ElasticDDP(network, torch.optim.SGD(network.parameters())).steps(3):
+            if os.environ["RANK"] == "0":
+                open("pid", "w").write(str(os.getpid()))
+                sys.exit(0)
+            while step == 1 and os.path.exists(f"/proc/{open('pid').read()}"):
+                time.sleep(0.2)
+            if step == 2 and sys.argv[1] == "dies":
+                os.kill(os.getpid(), 9)
+            if step == 2 and sys.argv[1] == "stops":
+                break
+        """
+    assert run(write(source), other, ranks=2) == code
+
+
 @pytest.mark.timeout(400)
-@pytest.mark.parametrize(
-    ("heading", "result"), [("Trainer", "tuned/model.safetensors"), ("Lightning", "final.ckpt"), ("your own loop", "checkpoint.pt")]
-)
+@pytest.mark.parametrize(("heading", "result"), [("Trainer", "tuned/model.safetensors"), ("your own loop", "checkpoint.pt")])
 def test_the_programs_of_the_article(run, heading, result):
     article = (Path(__file__).parents[3] / "docs/python/pytorch.md").read_text()
     assert run(write(re.search(rf"## Use {heading}\n.*?```python\n(.*?)```", article, re.S)[1]), ranks=2) == 0

@@ -194,34 +194,34 @@ def test_no_result_error_or_piece_comes_from_a_model_file_that_has_just_changed(
 
 
 @pytest.mark.parametrize("shares_memory", [True, False])
-def test_a_rename_over_a_model_file_stops_no_worker_and_a_write_to_the_loaded_file_still_does(processes, tmp_path, shares_memory):
+def test_a_swapped_link_gives_no_answer_until_its_model_is_loaded_even_with_the_same_size_and_time(processes, tmp_path, shares_memory):
     text = f"""
-        import lockstep, mmap
+        import lockstep, pathlib
+        model = pathlib.Path("{tmp_path}/model/weights")
 
         @lockstep.stage(workers=1, shares_memory={shares_memory})
         class LookUp:
             def __init__(self):
-                with open("{tmp_path}/model") as file:
-                    self.model = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
+                self.loaded = model.read_text()
 
             def __call__(self, numbers):
-                return [chr(self.model[0])]
+                return [self.loaded + model.read_text()]
 
-        app = lockstep.pipeline(name="app", files=["{tmp_path}/model"])(lambda number: LookUp(number))
+        app = lockstep.pipeline(name="app", files=[model.parent])(lambda number: LookUp(number))
         """
-    (tmp_path / "first").write_text("1")
-    (tmp_path / "model").symlink_to("first")
+    for version in "12":
+        (tmp_path / version).mkdir()
+        (tmp_path / version / "weights").write_text(version)
+        os.utime(tmp_path / version / "weights", (1, 1))
+    (tmp_path / "model").symlink_to("1")
     served = Served(processes, tmp_path, text)
-    assert served.post({"number": 0}) == (200, "1")
-    workers = served.processes("w:")
-    for contents in ("1", "22"):
-        (tmp_path / "copy").write_text(contents)
-        (tmp_path / "copy").replace(tmp_path / "model")
-        assert served.post({"number": 0}) == (200, "1")
-    assert served.processes("w:") == workers
-    with (tmp_path / "first").open("r+") as file:
-        file.write("3")
+    assert served.post({"number": 0}) == (200, "11")
+    (tmp_path / "next").symlink_to("2")
+    (tmp_path / "next").replace(tmp_path / "model")
     assert served.post({"number": 0}, Lockstep_Timeout="1")[0] == 504
+    served.reload(text)
+    served.wait_for_update()
+    assert served.post({"number": 0}) == (200, "22")
 
 
 def test_a_large_result_of_a_pipeline_with_files_is_read_before_the_files_are_checked():

@@ -143,11 +143,11 @@ class _Rank:
             while message := self.connection.recv(64, socket.MSG_DONTWAIT).decode():
                 if message.startswith(progress.LEFT_OUT):
                     self.missing.add(message.removeprefix(progress.LEFT_OUT))
-                elif message.isalpha():
+                elif not message.isalpha():
+                    return int(message)
+                elif self.phase not in (progress.REFUSED, progress.STRANDED):
                     self.phase = message
                     self.left_out_at = math.inf
-                else:
-                    return int(message)
         return code
 
     def kill(self) -> None:
@@ -162,8 +162,14 @@ class _Supervisor:
         self.running = list(ranks)
         self._options = options
         self._has_trained = False
-        self._has_succeeded = False
+        self._has_finished = False
+        # True if the last rank that has left the training has ended without an error. That is the only sign of a program that stops early.
+        self._has_stopped_well = False
         self._has_failed = False
+
+    @property
+    def _has_succeeded(self) -> bool:
+        return self._has_finished or self._has_stopped_well
 
     def ended_ranks(self) -> list[tuple[_Rank, int]]:
         select.select([rank.connection for rank in self.running], [], [], 0.1)
@@ -181,7 +187,9 @@ class _Supervisor:
         """Handles the ranks that have ended, and returns the command's exit code if the job is over."""
         for rank, code in self.ended_ranks():
             self.running.remove(rank)
-            self._has_succeeded |= code == 0
+            self._has_finished |= code == 0 and (rank.phase == progress.FINISHED or not self._has_trained)
+            if rank.phase in (progress.TRAINING, progress.LEFT):
+                self._has_stopped_well = code == 0
             if code and not self._has_trained:
                 forking.say(f"Rank {rank.number} {forking.describe(code)} outside an elastic training, so the job ends.")
                 return 1
@@ -215,12 +223,12 @@ class _Supervisor:
             forking.say(f"{text}, because no rank has the state any more.")
         elif rank.recent_restarts >= self._options.max_restarts:
             forking.say(f"{text}, and has had its {rank.recent_restarts} restarts. The other ranks go on without it.")
-            self._has_failed |= rank.phase == progress.FINISHED
+            self._has_failed |= rank.phase in (progress.FINISHED, progress.LEFT)
         else:
             forking.say(f"{text}, and starts again.")
             # After its loop a rank may have been saving the result, which no other rank does in its place.
             if rank.phase != progress.STARTING or not rank.last_code:
-                rank.last_code = 1 if rank.phase == progress.FINISHED else code
+                rank.last_code = 1 if rank.phase in (progress.FINISHED, progress.LEFT) else code
             rank.restart()
             self.running.append(rank)
 

@@ -10,8 +10,10 @@ import socket
 STARTING = "starting"
 # The rank has the state of an elastic training.
 TRAINING = "training"
-# The rank has left the loop, and may be saving the result.
+# The rank has taken the last step, and may be saving the result.
 FINISHED = "finished"
+# The rank has left its loop earlier, by `break` or by an exception. It may be saving the result too.
+LEFT = "left"
 # The rank differs from the other ranks.
 REFUSED = "refused"
 # The rank was restarted, and no other rank has the state any more.

@@ -9,6 +9,7 @@ import os
 import time
 import traceback
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from .. import _forking as forking
@@ -18,8 +19,9 @@ from .._operations import SLICE_SECONDS
 from .._values import CONSUMED, FOR_PLAIN_RESULT, WITHDRAWN, EndOfStream, Endpoint, Item, Pieces, decode
 from ..errors import BadInput
 from ..pipelines import Stage, is_stream
+from .plan import Files
 from .results import plain_result
-from .sources import LoadedFiles
+from .sources import check_files
 
 # A stream pauses while its caller has not consumed this many pieces, or this many bytes.
 _WINDOW_PIECES = 64
@@ -58,11 +60,27 @@ class _Request:
             await self.has_consumed.wait()
 
 
+class _OnThread(AsyncIterator[Any]):
+    """A plain iterator, which may wait for its pieces. It keeps one thread, so that `with torch.no_grad()` works in a generator."""
+
+    def __init__(self, source: Iterator[Any]) -> None:
+        self._source = source
+        self._thread = ThreadPoolExecutor(1)
+
+    async def __anext__(self) -> Any:
+        return await asyncio.wrap_future(self._thread.submit(next, self._source, EndOfStream))
+
+    async def aclose(self) -> None:
+        closing = self._thread.submit(getattr(self._source, "close", lambda: None))
+        self._thread.shutdown(wait=False)
+        await asyncio.wrap_future(closing)
+
+
 class Worker:
     """Runs the batches of one stage. A plain function runs outside the event loop, which serves its streams and any `async` stage."""
 
     def __init__(
-        self, stage: Stage, input_count: int, handle: Handle, descriptor: int, version: str, files: LoadedFiles, *, is_last: bool
+        self, stage: Stage, input_count: int, handle: Handle, descriptor: int, version: str, files: Files, *, is_last: bool
     ) -> None:
         self._stage = stage
         self._input_count = input_count
@@ -199,7 +217,7 @@ class Worker:
     def _end_if_files_changed(self) -> None:
         """Ends this process if a model file has changed. A write sets the time of a file before it changes the contents."""
         try:
-            self._files.check()
+            check_files(self._files)
         except Failure as failure:
             forking.say(f"Error: {failure}")
             # The fork server ends all workers at once. If they ended in turn, the request would use up its attempts.
@@ -223,7 +241,7 @@ class Worker:
         streams = []
         for (ticket, _, kind), result in zip(requests, results, strict=True):
             if is_stream(result):
-                streams.append(self._stream(ticket, kind, result))
+                streams.append(self._stream(ticket, kind, result if isinstance(result, AsyncIterator) else _OnThread(result)))
             else:
                 self._send(ticket, kind, result, is_last=True)
         failures = [each for each in await asyncio.gather(*streams, return_exceptions=True) if isinstance(each, Exception)]
@@ -233,12 +251,12 @@ class Worker:
         else:
             self._reply(items, [RuntimeError("The stream was cancelled.")] * len(requests))
 
-    async def _stream(self, ticket: int, kind: int, source: Iterator[Any] | AsyncIterator[Any]) -> None:
+    async def _stream(self, ticket: int, kind: int, source: AsyncIterator[Any]) -> None:
         request = self._requests[ticket]
         request.stream = asyncio.current_task()
         try:
             while not request.is_withdrawn:
-                piece = await anext(source, EndOfStream) if isinstance(source, AsyncIterator) else next(source, EndOfStream)
+                piece = await anext(source, EndOfStream)
                 size = self._send(ticket, kind, piece, is_last=piece is EndOfStream, is_piece=True)
                 if piece is EndOfStream:
                     return
@@ -251,8 +269,6 @@ class Worker:
             request.stream = None
             if hasattr(source, "aclose"):
                 await source.aclose()
-            elif hasattr(source, "close"):
-                source.close()
 
 
 def _describe(error: Exception) -> bytes:

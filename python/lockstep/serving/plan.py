@@ -17,8 +17,8 @@ from ..pipelines import Pipeline
 
 # The highest bound of a pool.
 _WORKERS_MAX = 1024
-# The size and the time of the last change of each model file, by its path.
-Files = dict[Path, tuple[int, int]]
+# The inode number, the size and the time of the last change of each model file, by its path.
+Files = dict[Path, tuple[int, int, int]]
 
 
 def shared_numbers(count: int = 1) -> memoryview:

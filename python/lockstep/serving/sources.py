@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import ast
-import errno
 import functools
 import hashlib
 import importlib.util
 import inspect
 import os
-import resource
 import sys
 from collections.abc import Iterable, Iterator, Sequence
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
@@ -64,42 +62,18 @@ def survey_files(paths: Iterable[Path]) -> Files:
 
 
 def check_files(files: Files) -> None:
-    for path, facts in survey_files(files).items():
-        if facts != files.get(path):
-            raise _changed(path)
+    """Raises if a path leads to another file than at the survey, or if that file was written. A stage may open or read it at any time."""
+    try:
+        for path, facts in files.items():
+            if _facts(path) != facts:
+                raise _changed(path)
+    except OSError as error:
+        raise _unreadable(error) from None
 
 
-class LoadedFiles:
-    """The model files that a stage loads. Descriptors follow these files, whose paths may later lead to other files."""
-
-    def __init__(self, files: Files) -> None:
-        self._files = files
-        # The descriptors must not use up the number that the stage may open.
-        soft_limit, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
-        resource.setrlimit(resource.RLIMIT_NOFILE, (min(soft_limit + len(files), hard_limit), hard_limit))
-        try:
-            self._descriptors = {path: os.open(path, os.O_RDONLY) for path in files}
-        except OSError as error:
-            raise _unreadable(error) from None
-
-    def __len__(self) -> int:
-        return len(self._files)
-
-    def check(self) -> None:
-        """Raises if a file was written in place, which changes a model that has mapped the file. A rename or a deletion does not."""
-        for path, descriptor in self._descriptors.items():
-            try:
-                if _facts(descriptor) != self._files[path]:
-                    raise _changed(path)
-            except OSError as error:
-                # NFS gives this error for a file that another host has replaced or deleted.
-                if error.errno != errno.ESTALE:
-                    raise _unreadable(error) from None
-
-
-def _facts(file: Path | int) -> tuple[int, int]:
+def _facts(file: Path) -> tuple[int, int, int]:
     status = os.stat(file)
-    return status.st_size, status.st_mtime_ns
+    return status.st_ino, status.st_size, status.st_mtime_ns
 
 
 def _unreadable(error: OSError) -> Failure:

@@ -32,7 +32,6 @@ def serve_forks(plan: Plan, number: int) -> int:
     outline, (dismissals, _) = plan.stages[number], plan.dismissals[number]
     if plan.host.listener:
         plan.host.listener.close()
-    files = sources.LoadedFiles(plan.files)
     if outline.shares_memory is not False:
         known = forking.descriptors()
         _load(plan, number)
@@ -47,7 +46,7 @@ def serve_forks(plan: Plan, number: int) -> int:
     pause_end, signals = 0.0, []
     signal.signal(signal.SIGUSR1, lambda *_: signals.append(1))
     while not signals:
-        files.check()
+        sources.check_files(plan.files)
         for process, code in list(forking.ended(workers)):
             workers.remove(process)
             forking.say(f'A worker of the stage "{outline.name}" (process {process}) {forking.describe(code)}.')
@@ -56,7 +55,7 @@ def serve_forks(plan: Plan, number: int) -> int:
             # A worker that cannot start must not be started in a tight loop.
             pause_end = time.monotonic() + (code == _CANNOT_LOAD)
         while len(workers) < plan.wanted[number] and time.monotonic() >= pause_end:
-            workers.append(forking.start(f"w:{outline.name}", functools.partial(_work, plan, number, files, is_alone=not workers)))
+            workers.append(forking.start(f"w:{outline.name}", functools.partial(_work, plan, number, is_alone=not workers)))
         unwanted = set(array("i", os.read(dismissals, 4096))) if select.select([dismissals], [], [], 0.05)[0] else set()
         # A worker that has never been connected is still loading its model.
         connected = set(itertools.takewhile(bool, plan.connected[number]))
@@ -82,15 +81,13 @@ def _load(plan: Plan, number: int) -> None:
     sources.check_files(plan.files)
 
 
-def _work(plan: Plan, number: int, files: sources.LoadedFiles, *, is_alone: bool) -> int:
+def _work(plan: Plan, number: int, *, is_alone: bool) -> int:
     """Runs batches. After SIGTERM it finishes its batch, and stays if the command is answering its last requests."""
     stops: list[float] = []
     signal.signal(signal.SIGTERM, lambda *_: stops.append(time.monotonic() + 0.2))
     forking.separate_from_parent()
     try:
         if plan.stages[number].shares_memory is False:
-            # A copy with the same size and time may have replaced a file since the fork server has started.
-            files = sources.LoadedFiles(plan.files)
             _load(plan, number)
         client = connect(plan.host.cluster)
         host = plan.host.announced_host and text(plan.host.announced_host, "--announce")
@@ -108,5 +105,5 @@ def _work(plan: Plan, number: int, files: sources.LoadedFiles, *, is_alone: bool
 
     is_last = number == len(pipeline.stages) - 1
     input_count = len(pipeline._inputs[number])
-    Worker(pipeline.stages[number], input_count, worker, descriptor, plan.version, files, is_last=is_last).run(is_leaving)
+    Worker(pipeline.stages[number], input_count, worker, descriptor, plan.version, plan.files, is_last=is_last).run(is_leaving)
     return 0

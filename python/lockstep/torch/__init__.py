@@ -5,7 +5,7 @@
     for step in model.steps(10_000):
         ...
 
-`lockstep.transformers` and `lockstep.lightning` have the same for Hugging Face's Trainer and for Lightning.
+`lockstep.transformers` has the same for Hugging Face's Trainer.
 """
 
 import torch

@@ -9,6 +9,7 @@ import zlib
 from collections.abc import Iterable
 from typing import Any
 
+import torch
 from torch import Tensor
 
 from ._tensors import bytes_of
@@ -17,6 +18,9 @@ from ._tensors import bytes_of
 _WINDOWS = 16
 # A smaller window would save no time.
 _WINDOW_ELEMENTS_MIN = 1024
+_SKETCH_SIZE = 64
+# Stands for a NaN or an infinity in a sketch, which could otherwise not be compared.
+_NOT_FINITE = 1e100
 
 
 def of_window(tensors: Iterable[Tensor], step: int) -> int:
@@ -30,6 +34,19 @@ def of_window(tensors: Iterable[Tensor], step: int) -> int:
             flat = flat[start : start + size]
         checksum = zlib.crc32(bytes_of(flat).numpy().data, checksum)
     return checksum
+
+
+def sketch(tensors: Iterable[Tensor | None]) -> list[float]:
+    """Returns a few sums of the elements with random signs. The distance of two sketches estimates the distance of their tensors."""
+    sums = torch.zeros(_SKETCH_SIZE, dtype=torch.float64)
+    for place, tensor in enumerate(tensors):
+        if tensor is not None:
+            flat = (torch.view_as_real(tensor) if tensor.is_complex() else tensor).reshape(-1)
+            generator = torch.Generator().manual_seed(place)
+            for number, part in enumerate(flat.tensor_split(_SKETCH_SIZE), place):
+                signs = 2 * torch.randint(2, part.shape, generator=generator) - 1
+                sums[number % _SKETCH_SIZE] += (part.double().nan_to_num(_NOT_FINITE, _NOT_FINITE, -_NOT_FINITE) * signs).sum()
+    return sums.tolist()
 
 
 def of_state(state: Any, ancestors: tuple[int, ...] = ()) -> int:

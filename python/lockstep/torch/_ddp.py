@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import copy
 import dataclasses
 import inspect
+import warnings
 from collections.abc import Callable, Iterator
 from typing import Any, NoReturn, TypeVar
 
@@ -16,11 +18,10 @@ from torch.nn.parallel import DistributedDataParallel
 from ..launching import progress
 from ..teams import Team
 from . import _ranks
-from ._attributes import Attributes
 from ._backend import Backend
 from ._gradients import Gradients
 from ._job import Job
-from ._replica import Replica, Stateful
+from ._replica import DECLARING_STATE, Replica, Stateful
 from ._sampler import Batch, ElasticSampler, checksum_of
 
 T = TypeVar("T")
@@ -110,7 +111,6 @@ class ElasticDDP(DistributedDataParallel):
             counters=self._counters,
             options=compared | (sampler._description() if sampler else {}),
             seek=lambda seconds: not sampler or sampler._seek(*divmod(self._counters.next_step, len(sampler)), seconds),
-            attributes=Attributes(job, module),
             shared=[each for each in shared if not isinstance(each, torch.optim.Optimizer)],
             minimum_size=minimum_size,
             # As in DDP, only the older of the two options also keeps a rank's buffers at the start.
@@ -142,8 +142,10 @@ class ElasticDDP(DistributedDataParallel):
         try:
             while self._counters.next_step < stop:
                 yield self.begin_step()
-        finally:
-            self._replica.finish()
+        except GeneratorExit:
+            self._replica.finish(is_complete=False)
+            raise
+        self._replica.finish(is_complete=True)
 
     def on_one_rank(self, function: Callable[..., T], *arguments: Any) -> T:
         """Calls a function on the oldest rank, and on the next rank if that rank dies meanwhile. All ranks must call this method."""
@@ -166,14 +168,25 @@ class ElasticDDP(DistributedDataParallel):
 
     def _catch_up(self, start: int) -> None:
         self._counters.next_step = max(self._counters.next_step, start)
-        if not self._job.live_team:
-            self._replica.join()
+        if self._job.live_team:
+            return
+        self._replica.join()
+        if not self._sampler:
+            warnings.warn(
+                f"Rank {self._job.rank} has joined a running training. Without a `sampler`, Lockstep cannot check that this rank has all "
+                f"state. {DECLARING_STATE}",
+                stacklevel=3,
+            )
 
     def batches(self) -> Iterator[Any]:
         """Yields the batches of this step that this rank has to train on: its own batch, and those of dead ranks.
 
         Run a forward and a backward pass for each batch, and no collective. After the loop, the gradients are the average over all
-        batches of the step.
+        batches of the step. In the steps 1, 2, 4, 8 and so on after an admission, the loop has one more batch, whose gradients the
+        ranks only compare.
+
+        Raises:
+            Mismatch: This rank was restarted, and lacks some state on which the gradients depend. The other ranks go on.
         """
         if not self._batches:
             raise ValueError("`batches` needs a step and a sampler. Pass `sampler` to `ElasticDDP`, and loop over `model.steps(…)`.")
@@ -182,6 +195,9 @@ class ElasticDDP(DistributedDataParallel):
         earlier = {each: each.grad for each in self.module.parameters() if each.grad is not None}
         self.module.zero_grad()
         with self.no_sync():
+            if self._replica.is_comparison_due:
+                with self._replica.comparing_gradients(), self._batches[0].seeded():
+                    yield copy.deepcopy(self._batches[0].load())
             for number in self._gradients.accumulate(count, 1 / count):
                 with self._batches[number].seeded():
                     yield self._batches[number].load()

@@ -51,9 +51,8 @@ class Gradients:
             if set(owners.values()) <= set(contributors) and self._combine([*gradients, *totals], contributors, scale * len(contributors)):
                 return
 
-    def average(self, gradients: Sequence[Tensor] | None = None) -> None:
-        """Replaces some gradients, or all gradients of the module, by their averages over the live ranks."""
-        gradients = self._used_gradients()[0] if gradients is None else gradients
+    def average(self, gradients: Sequence[Tensor]) -> None:
+        """Replaces some gradients by their averages over the live ranks."""
         while not self._combine(gradients, ranks_of(self.team.participants), 1):
             pass
 

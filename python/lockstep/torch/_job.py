@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import os
-import socket
 import threading
 import uuid
 import warnings
@@ -15,7 +14,6 @@ import torch.distributed as dist
 
 from .. import errors
 from .._operations import run as run_steps
-from ..coordination import Lock
 from ..launching import progress
 from ..processes import _given_settings, join
 from ..teams import Team
@@ -88,7 +86,7 @@ class Job:
     def of_framework(cls, timeout: float) -> Job:
         """Returns the job that the launcher's variables describe. A framework's own collectives would not survive, so it gets no group."""
         if dist.is_initialized():
-            raise ValueError("Lockstep's Trainer or strategy connects the ranks by itself. Leave `init_process_group` out.")
+            raise ValueError("Lockstep's Trainer connects the ranks itself. Leave `init_process_group` out.")
         if not cls.present:
             size = int(os.environ.get("WORLD_SIZE", "1"))
             run = run_of_launcher() if size > 1 else uuid.uuid4().hex
@@ -108,19 +106,6 @@ class Job:
     def has_live_ranks(self) -> bool:
         """True if an elastic training has begun, which a late rank can join only at a step."""
         return self.is_late and self._exists("live")
-
-    @contextlib.contextmanager
-    def alone(self) -> Iterator[None]:
-        """Keeps the collectives of a `with` statement within this rank."""
-        team = self.live_team
-        self.live_team = None
-        try:
-            yield
-        finally:
-            self.live_team = team
-
-    def turn_on_this_host(self) -> Lock:
-        return self._member.lock(f"host {socket.gethostname()}", timeout=self.timeout)
 
     def close(self) -> None:
         Job.present = None

@@ -13,13 +13,18 @@ import torch
 from .. import errors
 from ..launching import progress
 from . import _checksums, _ranks
-from ._attributes import Attributes
 from ._job import Job, ranks_of, stranded
 from ._transfer import SourceLost, transfer
 
 T = TypeVar("T")
 # The longest time for which the other ranks wait while a newcomer skips the data before their step.
 _SEEK_SECONDS = 1
+# The relative difference up to which two gradients agree. Unlike processors round differently, by about a millionth in `float32`.
+_GRADIENT_TOLERANCE = 1e-5
+DECLARING_STATE = (
+    "Declare all state that the training changes: keep it in a buffer or a submodule of the model, or give its object `state_dict` and "
+    "`load_state_dict`, and pass that object to `ElasticDDP` or to `Trainer.share`."
+)
 
 
 class Stateful(Protocol):
@@ -38,13 +43,28 @@ class _Role(enum.Enum):
     NEWCOMER = enum.auto()
 
 
+class _Probation(enum.Enum):
+    """The evidence that a rank has all state on which the training depends."""
+
+    # The rank has trained from the first step.
+    NONE = enum.auto()
+    # The rank was admitted, and its gradients have not been compared yet.
+    UNTESTED = enum.auto()
+    # The rank was admitted, and its gradients have agreed so far.
+    TESTED = enum.auto()
+
+
 def _most_common(values: list[T]) -> T:
     """Returns the value of the most ranks. In a tie, the older rank decides."""
     return max(values, key=values.count)
 
 
 class Replica:
-    """Admits ranks, gives them the state, and compares the ranks."""
+    """Admits ranks, gives them the state, and compares the ranks.
+
+    Attributes:
+        is_comparison_due: True if the ranks have to run `comparing_gradients` before they train on their next batches.
+    """
 
     def __init__(
         self,
@@ -55,8 +75,6 @@ class Replica:
         counters: Stateful,
         options: dict[str, Any],
         seek: Callable[[float], bool],
-        attributes: Attributes,
-        prepare: Callable[[Any], None] = lambda _: None,
         shared: Sequence[Stateful] = (),
         minimum_size: int = 1,
         keeps_own_buffers: bool = False,
@@ -67,8 +85,6 @@ class Replica:
             counters: The position in the training, which a rank takes from the others and which is not compared.
             options: The values that must be equal on all ranks, by their names in an error.
             seek: Moves the data to the position of the counters. Returns False if some seconds were not enough.
-            attributes: The plain attributes, which a newcomer takes from the others at its first step.
-            prepare: Gets the state of the counters, before this rank loads any state.
             shared: Further objects, which a newcomer takes from the others and which are compared.
         """
         if any(hasattr(each, "device_mesh") for each in module.parameters()) or any(hasattr(each, "process_group") for each in optimizers):
@@ -78,14 +94,16 @@ class Replica:
         self._optimizers = optimizers
         self._counters = counters
         self._seek = seek
-        self._prepare = prepare
         self._live: set[int] = set()
         self._shared = shared
-        self._attributes = attributes
         self._minimum_size = minimum_size
         self._keeps_own_buffers = keeps_own_buffers
         self._steps_begun = 0
         self._has_joined_in_step = False
+        self._probation = _Probation.NONE
+        # The steps that have begun since the last admission, including its own step; None before any admission.
+        self._steps_since_admission: int | None = None
+        self.is_comparison_due = False
         job.training_count += 1
         self._description: dict[str, Any] = {"number of trainings": job.training_count}
         for name, each in [*module.named_parameters(), *module.named_buffers()]:
@@ -110,10 +128,10 @@ class Replica:
             self._take_state()
         progress.report(progress.TRAINING)
 
-    def finish(self) -> None:
-        """Tells the launcher that this rank has left its loop."""
+    def finish(self, *, is_complete: bool) -> None:
+        """Tells the launcher that this rank has left its loop, after the last step or earlier."""
         self._report_missing()
-        progress.report(progress.FINISHED)
+        progress.report(progress.FINISHED if is_complete else progress.LEFT)
 
     def _report_missing(self) -> None:
         if self._job.live_team:
@@ -153,7 +171,43 @@ class Replica:
             # The shared objects may be large, so they are compared at the steps 1, 2, 4, 8 and so on.
             if has_newcomers or self._steps_begun.bit_count() == 1:
                 self._compare_shared(f"at step {step}")
-                self._attributes.share(is_newcomer=is_newcomer)
+            if is_newcomer:
+                self._probation = _Probation.UNTESTED
+            if has_newcomers:
+                self._steps_since_admission = 0
+            if self._steps_since_admission is not None:
+                self._steps_since_admission += 1
+                # A step may read state that the first step has not read.
+                self.is_comparison_due |= self._steps_since_admission.bit_count() == 1
+
+    @contextlib.contextmanager
+    def comparing_gradients(self) -> Iterator[None]:
+        """Compares the gradients that all ranks compute from the same batch in a `with` statement, and undoes that work.
+
+        Raises:
+            Mismatch: This rank was admitted, and has other gradients than the oldest rank.
+        """
+        self.is_comparison_due = False
+        buffers = {name: each.clone() for name, each in self._module.named_buffers()}
+        yield
+        sketch = _checksums.sketch([each.grad for each in self._module.parameters()])
+        self._module.zero_grad()
+        for name, buffer in self._module.named_buffers():
+            # A cache that has grown stays, because a plain attribute may have its length.
+            if name in buffers and buffer.layout == torch.strided and buffer.shape == buffers[name].shape:
+                _assign(buffer, buffers[name])
+        with self._leaving_on_error():
+            oldest_probation, expected = next(iter(_ranks.gather(self._job, (self._probation, sketch)).values()))
+            if oldest_probation == _Probation.UNTESTED:
+                raise stranded()
+            if self._probation == _Probation.NONE:
+                return
+            if math.dist(sketch, expected) > _GRADIENT_TOLERANCE * math.hypot(*expected):
+                _refuse(
+                    f"Rank {self._job.rank} was restarted, and computes other gradients from the same batch than the other ranks. "
+                    f"{DECLARING_STATE}"
+                )
+            self._probation = _Probation.TESTED
 
     @contextlib.contextmanager
     def _leaving_on_error(self) -> Iterator[None]:
@@ -193,7 +247,7 @@ class Replica:
             targets = [rank for rank, its_role in accepted.items() if its_role != _Role.HOLDER and rank != source]
             # Another rank takes the place of a source that dies.
             with contextlib.suppress(SourceLost):
-                state = transfer(job.live_team, source, targets, lambda: self._state(role)) if targets else None
+                state = self._transfer(role, source, targets) if targets else None
                 break
         if state:
             self._load(state)
@@ -202,11 +256,25 @@ class Replica:
             job.is_late = False
             job.live_team.barrier()
 
-    def _state(self, role: _Role) -> dict[str, Any]:
+    def _transfer(self, role: _Role, source: int, targets: list[int]) -> Any:
+        """Returns the source's state on the targets, without the frozen parameters that all targets have already."""
+        assert self._job.live_team
+        parameters = list(self._module.parameters()) if self._job.rank in (source, *targets) else []
+        own = {(place, _checksums.of_state(each)) for place, each in enumerate(parameters) if not each.requires_grad}
+        frozen = _ranks.gather(self._job, own)
+        agreed = own.intersection(*(frozen[rank] for rank in targets if rank in frozen))
+        return transfer(self._job.live_team, source, targets, lambda: self._state(role, {id(parameters[place]) for place, _ in agreed}))
+
+    def _state(self, role: _Role, left_out: set[int]) -> dict[str, Any]:
+        """Returns this rank's state, without the parameters whose `id` is in `left_out`."""
         # A tied weight is one object here, and so travels once.
-        tensors = {id(each): each.data for each in [*self._module.parameters(), *self._module.buffers()]}
+        tensors = {id(each): each.data for each in [*self._module.parameters(), *self._module.buffers()] if id(each) not in left_out}
         module = self._module.state_dict(keep_vars=True)
-        module.update({name: tensors.get(id(each), each) for name, each in module.items()})
+        for name, each in list(module.items()):
+            if id(each) in left_out:
+                del module[name]
+            else:
+                module[name] = tensors.get(id(each), each)
         places = {id(each): place for place, each in enumerate(self._module.parameters())}
         return {
             "trainable": [each.requires_grad for each in self._module.parameters()],
@@ -214,7 +282,7 @@ class Replica:
             "groups": [[[places.get(id(each)) for each in group["params"]] for group in it.param_groups] for it in self._optimizers],
             "module": module,
             # The module's state may lack frozen parameters, and lacks the buffers that are not persistent.
-            "parameters": [tensors[id(each)] for each in self._module.parameters()],
+            "parameters": [tensors.get(id(each)) for each in self._module.parameters()],
             "buffers": [tensors[id(each)] for each in self._module.buffers()],
             "optimizers": [each.state_dict() for each in self._optimizers],
             # The founders compare these objects instead, so that the state of one rank never replaces that of another unnoticed.
@@ -235,13 +303,12 @@ class Replica:
                 optimizer.add_param_group({"params": [parameters[place] for place in places]})
 
     def _load(self, state: dict[str, Any]) -> None:
-        self._prepare(state["counters"])
         self._load_structure(state)
         buffers = [each.clone() for each in self._module.buffers()] if self._keeps_own_buffers else state["buffers"]
         self._module.load_state_dict(state["module"], strict=False)
         for own, value in zip([*self._module.parameters(), *self._module.buffers()], state["parameters"] + buffers, strict=True):
-            if own.layout == torch.strided and not torch.equal(own, value):
-                own.data.copy_(value)
+            if value is not None and own.layout == torch.strided:
+                _assign(own, value)
         objects: list[Stateful] = [*self._optimizers, *self._shared]
         for each, saved in zip(objects, state["optimizers"] + state["shared"], strict=False):
             each.load_state_dict(saved)
@@ -265,9 +332,15 @@ class Replica:
         for place, each in enumerate(self._shared):
             if 2 * sum(other[place] == own[place] for other in checksums) <= len(checksums):
                 _refuse(
-                    f"The {type(each).__name__} that was passed to `ElasticDDP` has different states on the ranks {moment}. "
-                    "Pass only objects that are the same on all ranks, and give a data loader to an `ElasticSampler`."
+                    f"The shared {type(each).__name__} has different states on the ranks {moment}. "
+                    "Share only objects that are the same on all ranks, and give a data loader to an `ElasticSampler`."
                 )
+
+
+def _assign(tensor: torch.Tensor, value: torch.Tensor) -> None:
+    # A constant tensor may be a view that cannot be written, such as an expanded tensor.
+    if not torch.equal(tensor, value):
+        tensor.data.copy_(value)
 
 
 def _refuse(message: str) -> NoReturn:

@@ -114,7 +114,7 @@ lockstep_handle lockstep_take(lockstep_handle queue);
 /// docs/operating/settings.md. The cluster ends the sessions of a client that is silent for `session_timeout`, which frees its locks.
 lockstep_handle lockstep_client(const char *const *settings, double session_timeout);
 
-/// Joins or founds a cluster as a member, which hosts the groups for coordination, collectives and pipelines. So a job needs no server.
+/// Joins or founds a cluster as a member, which hosts the groups for coordination, objects, collectives and pipelines. So a job needs no server.
 ///
 /// The settings must have LOCKSTEP_CLUSTER, LOCKSTEP_NAME and LOCKSTEP_EXPECTING. `number` is that of the member's first view: 1 if
 /// the member has founded the cluster. LOCKSTEP_FAILURE_TIMEOUT is 2 seconds by default, because computations often fill all cores.
@@ -197,9 +197,59 @@ lockstep_handle lockstep_until_ended(lockstep_handle hold);
 /// Asks for the leader of an office. `value` is its encoded name, or nil; `number` is its term.
 lockstep_handle lockstep_leader(lockstep_handle process, const char *office);
 
+/// Opens a watch of the leaders of an office. Each `lockstep_next` has the fields of `lockstep_leader`, first for the present leader.
+lockstep_handle lockstep_watch_leaders(lockstep_handle process, const char *office);
+
 /// Waits until `parties` operations have arrived at a barrier. `number` is the barrier's generation. If a party that waits is
 /// cancelled or dies, the operations of the others fail with the code "broken".
 lockstep_handle lockstep_barrier(lockstep_handle process, const char *name, size_t parties, double timeout);
+
+// MARK: - Replicated objects
+//
+// An object is a state of at most 1 MiB under a key. A caller computes the next state from the version that it knows, and commits it.
+// docs/internals/objects.md has the rules. The members of `lockstep_member` and of `lockstep store` host the objects.
+
+/// The kinds of requests for an object.
+typedef enum {
+    /// Asks whether the object has `version`. The answer is LOCKSTEP_CURRENT or LOCKSTEP_STALE.
+    LOCKSTEP_READ,
+    /// Stores the state, if the object has `version` and no other ticket is ahead in its queue. An empty state deletes the object. The
+    /// new version is `ticket`, or 0 after a deletion. After LOCKSTEP_STALE or LOCKSTEP_QUEUED, the ticket is in the queue.
+    LOCKSTEP_COMMIT,
+    /// Waits until no other ticket is ahead of `ticket`. The answer is LOCKSTEP_STALE.
+    LOCKSTEP_AWAIT_TURN,
+    /// Takes `ticket` out of the queue.
+    LOCKSTEP_LEAVE_QUEUE,
+} lockstep_request;
+
+/// The kinds of answers.
+typedef enum {
+    /// The request has succeeded, and the caller knows the present state.
+    LOCKSTEP_CURRENT,
+    /// The answer has the present version and state.
+    LOCKSTEP_STALE,
+    /// Other tickets are ahead in the queue.
+    LOCKSTEP_QUEUED,
+    /// The answer has the code of an error in place of a key, and its message in place of a state.
+    LOCKSTEP_FAILED,
+} lockstep_verdict;
+
+/// The beginning of a request or an answer. The UTF-8 of the key and the state follow, without any padding.
+typedef struct {
+    /// 0 for an object that does not exist, whose state is empty.
+    uint64_t version;
+    /// A random number other than 0, which the caller keeps until it has committed or left the queue.
+    uint64_t ticket;
+    /// A `lockstep_request`, or a `lockstep_verdict`.
+    uint32_t kind;
+    /// The time for which the ticket may be first in the queue, at most 60,000.
+    uint32_t turn_milliseconds;
+    uint32_t key_size;
+    uint32_t state_size;
+} lockstep_frame;
+
+/// Makes requests for different objects, each with the usual time limit. `value` has an answer for each request, in their order.
+lockstep_handle lockstep_objects(lockstep_handle process, lockstep_bytes frames);
 
 // MARK: - Collectives
 //

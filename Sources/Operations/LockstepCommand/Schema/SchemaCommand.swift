@@ -72,7 +72,7 @@ struct HostedActor {
     /// True for the groups of Lockstep's own modules, and for groups without methods to call.
     var isBuiltIn: Bool {
         ["coordination.", "collectives.", "lockstep."].contains(where: group.hasPrefix)
-            || ["FileTree", "ShardMap", "StoreShard"].contains(schema.type) || methods.isEmpty
+            || ["FileTree", "ReplicatedObject", "ShardMap", "StoreShard"].contains(schema.type) || methods.isEmpty
     }
 
     /// The updates and queries that the actor itself declares.

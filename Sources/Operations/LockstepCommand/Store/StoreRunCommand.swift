@@ -9,6 +9,7 @@ import LockstepFabric
 import LockstepFiles
 import LockstepKafka
 import LockstepLog
+import LockstepObjects
 import LockstepPipelines
 import LockstepRedis
 import LockstepSettings
@@ -228,6 +229,7 @@ struct StoreRunCommand: AsyncParsableCommand {
             } else {
                 try await node.namespace(shardsMax: shards, placement: placement, options: options)
             }
+        _ = try await node.objects(placement: placement)
         let streams = kafkaPort == nil ? nil : try await node.streams(shards: kafkaShards, replicas: replicas)
         let files = try await hostFiles(on: node)
         var settings = server

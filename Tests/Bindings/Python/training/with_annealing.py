@@ -1,6 +1,11 @@
-"""Lowers a temperature, which no `state_dict` has, after each step of Trainer or of a loop of its own."""
+"""Lowers a temperature, which the model's `state_dict` lacks, after each step of Trainer or of a loop of its own.
+
+Unless the fate is "calm", rank 0 dies in the second step. With "read later", the loss depends on the temperature only from the
+second step after that rank's return.
+"""
 
 import sys
+import types
 
 import faults
 import lockstep.torch
@@ -9,77 +14,77 @@ import torch
 setup, fate = sys.argv[1:]
 
 
-class Hooked(torch.nn.Module):
-    """Installs a hook in its first forward pass."""
+class Schedule:
+    temperature = 1.0
 
-    def __init__(self):
-        super().__init__()
-        self.inner = torch.nn.Identity()
-        self.has_hook = False
+    def state_dict(self):
+        return self.temperature
 
-    def forward(self, inputs):
-        if not self.has_hook:
-            self.inner.register_forward_hook(lambda _, __, output: output / 2)
-            self.has_hook = True
-        return self.inner(inputs)
-
-
-class Cached(torch.nn.Module):
-    """Fills a cache, which is too large to be plain, in its first forward pass."""
-
-    length = 0
-
-    def forward(self, inputs):
-        if not self.length:
-            self.length = 20_000
-            self.factors = [2] * self.length
-        return inputs * self.factors[-1]
+    def load_state_dict(self, temperature):
+        self.temperature = temperature
 
 
 class Network(torch.nn.Module):
     def __init__(self):
         super().__init__()
-        self.layer = torch.nn.Sequential(torch.nn.Linear(2, 1), Hooked(), Cached())
-        self.too_long_to_print = 10**5000
-        self.temperature = 1.0
-        self.rank = faults.RANK
+        self.layer = torch.nn.Linear(2, 1)
+        self.register_buffer("passes", torch.tensor(0))
 
     def forward(self, inputs):
-        return {"loss": self.temperature * self.layer(inputs).square().mean()}
+        self.passes += 1
+        # The comparison must leave the batch as it was.
+        inputs *= 2
+        is_read = progress.step >= (4 if fate == "read later" else 0)
+        return {"loss": (schedule.temperature if is_read else temperatures[progress.step]) * self.layer(inputs).square().mean()}
 
 
-def end_step(number):
-    network.temperature *= 1 - 0.05 * number
-    if fate == "kill" and number == 2:
+def begin_step(number):
+    progress.step = number
+
+
+def end_step():
+    schedule.temperature *= 0.5
+    if fate != "calm" and progress.step == 1:
         faults.die(0)
-    if number == 3:
+    if progress.step == 2:
         faults.wait_for_return()
 
 
 torch.manual_seed(0)
 network = Network()
-optimizer = torch.optim.SGD(network.parameters(), lr=0.1)
+schedule = Schedule()
+temperatures = [0.5**step for step in range(6)]
+progress = types.SimpleNamespace(step=0)
+shared = [schedule] if fate == "declared" else []
+optimizer = torch.optim.SGD(network.parameters(), lr=0.02)
 data = [{"inputs": each} for each in torch.randn(12, 2)]
 if setup == "loop":
     torch.distributed.init_process_group("lockstep")
-    model = lockstep.torch.ElasticDDP(network, optimizer, sampler=lockstep.torch.ElasticSampler(torch.utils.data.DataLoader(data)))
+    sampler = lockstep.torch.ElasticSampler(torch.utils.data.DataLoader(data))
+    model = lockstep.torch.ElasticDDP(network, optimizer, *shared, sampler=sampler)
     for step in model.steps(6):
+        begin_step(step)
         optimizer.zero_grad()
         for batch in model.batches():
             model(**batch)["loss"].backward()
         optimizer.step()
-        end_step(step + 1)
+        end_step()
 else:
     from lockstep.transformers import Trainer, TrainingArguments
     from transformers import TrainerCallback
 
     class Annealing(TrainerCallback):
-        steps = 0
+        def on_step_begin(self, arguments, state, *_, **__):
+            begin_step(state.global_step)
 
         def on_step_end(self, *_, **__):
-            self.steps += 1
-            end_step(self.steps)
+            end_step()
 
     arguments = TrainingArguments(fate, use_cpu=True, num_train_epochs=1, per_device_train_batch_size=1, save_strategy="no")
-    Trainer(network, arguments, train_dataset=data, optimizers=(optimizer, None), callbacks=[Annealing()]).train()
-torch.save([network.state_dict(), network.temperature, network.rank], f"{fate}-{faults.RANK}.pt")
+    trainer = Trainer(network, arguments, train_dataset=data, optimizers=(optimizer, None), callbacks=[Annealing()])
+    trainer.share(*shared)
+    trainer.train()
+if fate == "declared":
+    # The oldest rank has trained on both batches of the step without rank 0. The comparisons have not counted.
+    assert network.passes in (7, 8), network.passes
+torch.save(network.layer.state_dict(), f"{fate}-{faults.RANK}.pt")

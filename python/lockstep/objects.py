@@ -1,0 +1,463 @@
+"""Replicated classes. A method runs in its caller, and the cluster keeps the state. `docs/internals/objects.md` has the rules."""
+
+from __future__ import annotations
+
+import asyncio
+import collections
+import contextvars
+import copy
+import dataclasses
+import enum
+import functools
+import os
+import struct
+import threading
+import time
+import uuid
+from collections.abc import Callable, Coroutine, Iterator
+from typing import Any, Concatenate, Generic, NamedTuple, ParamSpec, TypeVar, cast, dataclass_transform, overload
+
+from . import errors
+from ._library import Bytes, Handle, library
+from ._operations import Steps, finish, run, run_async
+
+C = TypeVar("C")
+T = TypeVar("T")
+P = ParamSpec("P")
+Key = str | int | uuid.UUID
+
+_KEY_BYTES_MAX = 1024
+# The bound of the cache of one class. A miss costs one more round.
+_CACHE_BYTES = 64 << 20
+_CACHE_BYTES_PER_OBJECT = 400
+# The bounds of the time for which other processes wait for this one, which may have died. The time doubles after a missed turn.
+_TURN_SECONDS_MIN = 0.5
+_TURN_SECONDS_MAX = 60
+_COMMITS_MAX = 8
+# The longest time for which a thread waits for the earlier threads of its key, before it asks the cluster for a turn of its own.
+_THREAD_WAIT_SECONDS = 1
+_IMMUTABLE = frozenset([type(None), bool, int, float, str, bytes])
+# A `lockstep_frame`.
+_FRAME = struct.Struct("=QQIIII")
+# A version that no object has.
+_UNKNOWN = (1 << 64) - 1
+
+_is_in_method = contextvars.ContextVar("lockstep.is_in_method", default=False)
+
+
+@overload
+def replicated(kind: type[C], /) -> type[C]: ...
+@overload
+def replicated(*, name: str) -> Callable[[type[C]], type[C]]: ...
+@dataclass_transform(field_specifiers=(dataclasses.field,))
+def replicated(kind: type[C] | None = None, /, *, name: str | None = None) -> Any:
+    """Declares a class whose objects a cluster keeps, by key. The class becomes a dataclass, and its fields are the whole state.
+
+        @lockstep.replicated
+        class Cart:
+            lines: dict[str, int] = {}
+
+            def add(self, item: str, count: int) -> None:
+                self.lines[item] = self.lines.get(item, 0) + count
+
+        client.objects(Cart)["ann"].add("tea", 2)
+
+    A method may run more than once, and only one run counts. So it must change nothing but `self`.
+
+    Args:
+        name: The name under which the objects are stored. The default is the name of the class.
+
+    Raises:
+        TypeError: A field has no default, or the class has an `__init__` or slots.
+    """
+    if kind is None:
+        return functools.partial(replicated, name=name)
+    stored_name = kind.__name__ if name is None else name
+    if not stored_name or "/" in stored_name:
+        raise ValueError(f"`name` is {name!r}; it must not be empty, and must have no slash.")
+    is_dataclass = "__dataclass_fields__" in vars(kind)
+    if "__slots__" in vars(kind) or ("__init__" in vars(kind) and not is_dataclass):
+        raise TypeError(f"{kind.__name__} has an `__init__` or slots. Annotate its fields in the class, and give each field a default.")
+    if not is_dataclass:
+        for field, annotation in kind.__annotations__.items():
+            if (default := vars(kind).get(field)).__hash__ is None and "ClassVar" not in str(annotation):
+                setattr(kind, field, dataclasses.field(default_factory=functools.partial(copy.deepcopy, default)))
+        dataclasses.dataclass(kind)
+    for each in dataclasses.fields(kind):  # type: ignore[arg-type]
+        if each.default is each.default_factory is dataclasses.MISSING:
+            raise TypeError(f'The field "{each.name}" of {kind.__name__} has no default. Give it the value of an unused key.')
+    kind._lockstep_name = stored_name  # type: ignore[attr-defined]
+    return kind
+
+
+class _Request(enum.IntEnum):
+    """A `lockstep_request`."""
+
+    READ = 0
+    COMMIT = 1
+    AWAIT_TURN = 2
+    LEAVE_QUEUE = 3
+
+
+class _Verdict(enum.IntEnum):
+    """A `lockstep_verdict`."""
+
+    CURRENT = 0
+    STALE = 1
+    QUEUED = 2
+    FAILED = 3
+
+
+class _Revision(NamedTuple):
+    version: int
+    state: bytes
+
+
+class _Cache:
+    """The revisions that this process has seen last. Any revision may be out of date."""
+
+    def __init__(self) -> None:
+        self._revisions: collections.OrderedDict[bytes, _Revision] = collections.OrderedDict()
+        self._size = 0
+        self._lock = threading.Lock()
+
+    def get(self, key: bytes) -> _Revision | None:
+        return self._revisions.get(key)
+
+    def put(self, key: bytes, revision: _Revision) -> None:
+        with self._lock:
+            if previous := self._revisions.pop(key, None):
+                self._size -= self._size_of(key, previous)
+            self._revisions[key] = revision
+            self._size += self._size_of(key, revision)
+            while self._size > _CACHE_BYTES:
+                self._size -= self._size_of(*self._revisions.popitem(last=False))
+
+    @staticmethod
+    def _size_of(key: bytes, revision: _Revision) -> int:
+        return len(key) + len(revision.state) + _CACHE_BYTES_PER_OBJECT
+
+
+class _Call:
+    """A step from one state to the next, and the outcome of its last run."""
+
+    def __init__(self, step: Callable[[bytes], tuple[Any, bytes]], future: asyncio.Future[None] | None = None) -> None:
+        if _is_in_method.get():
+            raise RuntimeError("A method may run more than once, so it cannot call a replicated object. Make both calls from outside.")
+        self.future = future
+        self.error: BaseException | None = None
+        self._step = step
+        self._value: Any = None
+        self._context = contextvars.copy_context()
+        self._context.run(_is_in_method.set, True)
+
+    def run(self, state: bytes) -> bytes:
+        """Returns the next state, which is `state` if the call raises or its task was cancelled."""
+        self.error = None
+        if not (self.future and self.future.cancelled()):
+            try:
+                self._value, state = self._context.run(self._step, state)
+            except BaseException as error:
+                # In an event loop, only the calling task may get the exception.
+                if not self.future and not isinstance(error, Exception):
+                    raise
+                self.error = error
+        return state
+
+    def result(self) -> Any:
+        if self.error is not None:
+            raise self.error
+        return self._value
+
+
+class _Attempt:
+    """The calls of one process for one key, which run one after the other and form one commit.
+
+    Attributes:
+        request: The next request for the cluster; None when the calls have their outcomes.
+    """
+
+    def __init__(self, key: bytes, calls: list[_Call], cache: _Cache) -> None:
+        self.key = key
+        self.calls = calls
+        self.request: _Request | None = _Request.READ
+        self._cache = cache
+        # The global generator may have the same seed in all processes.
+        self._ticket = int.from_bytes(os.urandom(8)) >> 1 | 1
+        self._base = _Revision(_UNKNOWN, b"")
+        self._next_state = b""
+        self._commit_count = 0
+        self._turn_seconds = 0.0
+        if known := cache.get(key):
+            self._run(known, is_fresh=False)
+
+    def _run(self, base: _Revision, *, is_fresh: bool) -> None:
+        """Runs the calls. A fresh revision was the present one after the calls had begun, so a mere read of it needs no check."""
+        start = time.monotonic()
+        self._base = base
+        state = base.state
+        for call in self.calls:
+            state = call.run(state)
+        if state == base.state:
+            self.request = _Request.LEAVE_QUEUE if self._commit_count else None if is_fresh else _Request.READ
+        elif self._commit_count == _COMMITS_MAX:
+            message = f'The object "{self.key.decode()}" has not changed, because this process has missed all its turns. Try again.'
+            self.fail(errors.NotExecuted("notExecuted", message))
+        else:
+            self.request = _Request.COMMIT
+            self._next_state = state
+            self._commit_count += 1
+            self._turn_seconds = max(_TURN_SECONDS_MIN, 2 * self._turn_seconds, 4 * (time.monotonic() - start))
+
+    def frame(self) -> bytes:
+        state = self._next_state if self.request is _Request.COMMIT else b""
+        turn = int(1000 * min(self._turn_seconds, _TURN_SECONDS_MAX))
+        return _FRAME.pack(self._base.version, self._ticket, self.request, turn, len(self.key), len(state)) + self.key + state
+
+    def advance(self, verdict: int, version: int, code: bytes, state: bytes) -> None:
+        """Takes the answer to `request`."""
+        if self.request is _Request.LEAVE_QUEUE:
+            # The calls have their outcomes. After an error, the turn ends by its timer.
+            self.request = None
+        elif verdict == _Verdict.CURRENT:
+            if self.request is _Request.COMMIT:
+                self._base = _Revision(self._ticket if self._next_state else 0, self._next_state)
+            self._cache.put(self.key, self._base)
+            self.request = None
+        elif verdict == _Verdict.STALE:
+            self._cache.put(self.key, present := _Revision(version, state))
+            self._run(present, is_fresh=True)
+        elif verdict == _Verdict.QUEUED:
+            self.request = _Request.AWAIT_TURN
+        else:
+            self.fail(errors.from_code(code.decode(), state.decode(errors="replace")))
+
+    def fail(self, error: BaseException) -> None:
+        for call in self.calls:
+            call.error = copy.copy(error)
+        self.request = None
+
+
+def _exchange(process: Handle, attempts: list[_Attempt]) -> Steps[None]:
+    """Sends the next request of each attempt in one operation, and passes the answers on."""
+    frames = b"".join([attempt.frame() for attempt in attempts])
+    operation = library().lockstep_objects(process, Bytes(frames, len(frames)))
+    answers = (yield from finish(operation)).value
+    end = 0
+    for attempt in attempts:
+        version, _, verdict, _, code_size, state_size = _FRAME.unpack_from(answers, end)
+        start = end + _FRAME.size + code_size
+        end = start + state_size
+        attempt.advance(verdict, version, answers[start - code_size : start], answers[start:end])
+
+
+class _Objects(Generic[C]):
+    def __init__(self, process: Handle, kind: type[C]) -> None:
+        # A program without replicated classes does not need msgspec.
+        from ._states import States
+
+        if not isinstance(kind, type) or "_lockstep_name" not in vars(kind):
+            raise TypeError(f"{kind!r} is not a replicated class. Put `@lockstep.replicated` before it.")
+        self._process = process
+        self._kind = kind
+        self._prefix = f"{vars(kind)['_lockstep_name']}/"
+        self._states = States(kind)
+        self._cache = _Cache()
+
+    def _key(self, key: Key) -> bytes:
+        if isinstance(key, bool) or not isinstance(key, Key):
+            raise TypeError(f"The key is {key!r}; it must be a str, an int or a UUID.")
+        if len(data := f"{self._prefix}{key.value if isinstance(key, enum.Enum) else key}".encode()) > _KEY_BYTES_MAX:
+            raise ValueError(f"The key has {len(data)} bytes with the name of its class, and the limit is {_KEY_BYTES_MAX}. Use its hash.")
+        return data
+
+    def _step(self, function: Callable[..., Any], arguments: tuple[Any, ...], keywords: Any) -> Callable[[bytes], tuple[Any, bytes]]:
+        def with_copies(instance: C) -> Any:
+            # A run that does not count must not change the arguments of the next run.
+            if _IMMUTABLE.issuperset(map(type, (*arguments, *keywords.values()))):
+                return function(instance, *arguments, **keywords)
+            try:
+                copied, copied_keywords = copy.deepcopy((arguments, keywords))
+            except TypeError as error:
+                raise TypeError(f"A method may run more than once, so its arguments are copied: {error}. Pass plain data.") from None
+            return function(instance, *copied, **copied_keywords)
+
+        return lambda state: self._states.run(state, with_copies)
+
+
+def _itself(instance: C) -> C:
+    return instance
+
+
+def _deletion(state: bytes) -> tuple[bool, bytes]:
+    return bool(state), b""
+
+
+class _Reference:
+    """Stands for the object of one key. It has the methods of the class, and none of its fields."""
+
+    __slots__ = ("_lockstep_key", "_lockstep_objects")
+
+    def __init__(self, objects: Objects[Any] | AsyncObjects[Any], key: Key) -> None:
+        self._lockstep_objects = objects
+        self._lockstep_key = key
+
+    def __getattr__(self, name: str) -> Any:
+        objects = object.__getattribute__(self, "_lockstep_objects")
+        method = next((vars(each)[name] for each in objects._kind.__mro__ if name in vars(each)), None)
+        if not callable(method) or isinstance(method, staticmethod | type):
+            raise AttributeError(f'{objects._kind.__name__} has no method "{name}". Read a field with `objects.read(key).{name}`.')
+        return functools.partial(objects.call, self._lockstep_key, method)
+
+
+class Objects(_Objects[C]):
+    """The objects of one replicated class, by key. Threads may share it. An unused key has an object with the defaults of the class.
+
+    Each call is linearizable. A method that raises changes nothing, and its exception reaches the caller as it is. A call also raises:
+
+    - `TypeError`, if the new state cannot be encoded, and `ValueError` if it is larger than 1 MiB. The object is unchanged.
+    - `SchemaMismatch`, if the stored state does not fit the class. The object is unchanged.
+    - `OutcomeUnknown`, if the cluster has not answered a commit within the `call_timeout`. After any other `LockstepError`, the object is
+      unchanged.
+    """
+
+    def __init__(self, process: Handle, kind: type[C]) -> None:
+        super().__init__(process, kind)
+        self._last_threads: dict[bytes, threading.Lock] = {}
+        self._lock = threading.Lock()
+
+    def __getitem__(self, key: Key) -> C:
+        """Returns a reference whose methods run on the object of a key, as in `carts["ann"].add("tea", 2)`."""
+        return cast(C, _Reference(self, key))
+
+    def call(self, key: Key, function: Callable[Concatenate[C, P], T], /, *arguments: P.args, **keywords: P.kwargs) -> T:
+        """Runs a method or any other function on the object of a key, as in `carts.call("ann", Cart.add, "tea", 2)`."""
+        return cast(T, self._perform(self._key(key), _Call(self._step(function, arguments, keywords))))
+
+    def read(self, key: Key) -> C:
+        """Returns a copy of the object of a key. Changes to the copy are not stored."""
+        return self.call(key, _itself)
+
+    def delete(self, key: Key) -> bool:
+        """Gives the object of a key its defaults again, and frees its memory. Returns False if no call had changed the object."""
+        return bool(self._perform(self._key(key), _Call(_deletion)))
+
+    def _perform(self, key: bytes, call: _Call) -> Any:
+        # The threads of a key go one after the other, so that each finds the present revision in the cache. That only saves rounds.
+        own = threading.Lock()
+        own.acquire()
+        try:
+            with self._lock:
+                previous = self._last_threads.get(key)
+                self._last_threads[key] = own
+            if previous:
+                previous.acquire(timeout=_THREAD_WAIT_SECONDS)
+            attempt = _Attempt(key, [call], self._cache)
+            while attempt.request is not None:
+                run(_exchange(self._process, [attempt]))
+        finally:
+            own.release()
+            with self._lock:
+                if self._last_threads.get(key) is own:
+                    del self._last_threads[key]
+        return call.result()
+
+
+class AsyncObjects(_Objects[C]):
+    """`Objects` for asyncio. The calls of many tasks travel together. A call whose task is cancelled may still take effect."""
+
+    def __init__(self, process: Handle, kind: type[C]) -> None:
+        super().__init__(process, kind)
+        self._rounds: dict[asyncio.AbstractEventLoop, _Rounds] = {}
+
+    def __getitem__(self, key: Key) -> Any:
+        """Returns a reference whose methods are awaited, as in `await carts["ann"].add("tea", 2)`. Only `call` has their types."""
+        return _Reference(self, key)
+
+    def call(
+        self, key: Key, function: Callable[Concatenate[C, P], T], /, *arguments: P.args, **keywords: P.kwargs
+    ) -> Coroutine[Any, Any, T]:
+        """See `Objects.call`."""
+        return self._perform(self._key(key), self._step(function, arguments, keywords))
+
+    async def read(self, key: Key) -> C:
+        """See `Objects.read`."""
+        return await self.call(key, _itself)
+
+    async def delete(self, key: Key) -> bool:
+        """See `Objects.delete`."""
+        return bool(await self._perform(self._key(key), _deletion))
+
+    async def _perform(self, key: bytes, step: Callable[[bytes], tuple[Any, bytes]]) -> Any:
+        loop = asyncio.get_running_loop()
+        call = _Call(step, future := loop.create_future())
+        if not (rounds := self._rounds.get(loop)):
+            rounds = _Rounds(loop, self._process, self._cache)
+            self._rounds = {each: other for each, other in self._rounds.items() if not each.is_closed()} | {loop: rounds}
+        rounds.add(key, call)
+        await future
+        return call.result()
+
+
+class _Rounds:
+    """The calls of one event loop. A key has one attempt at a time, and the attempts that begin together share their first request."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, process: Handle, cache: _Cache) -> None:
+        self._loop = loop
+        self._process = process
+        self._cache = cache
+        # The calls that wait for the next attempt, of each key that is ready or has an attempt.
+        self._waiting: dict[bytes, list[_Call]] = {}
+        self._ready: list[bytes] = []
+        self._tasks: set[asyncio.Task[None]] = set()
+
+    def add(self, key: bytes, call: _Call) -> None:
+        if key not in self._waiting:
+            self._make_ready(key)
+        self._waiting.setdefault(key, []).append(call)
+
+    def _make_ready(self, key: bytes) -> None:
+        if not self._ready:
+            self._loop.call_soon(self._begin_attempts)
+        self._ready.append(key)
+
+    def _begin_attempts(self) -> None:
+        keys, self._ready = self._ready, []
+        self._send([_Attempt(key, self._take(key), self._cache) for key in keys])
+
+    def _take(self, key: bytes) -> list[_Call]:
+        calls, self._waiting[key] = self._waiting[key], []
+        return calls
+
+    def _send(self, attempts: list[_Attempt]) -> None:
+        task = self._loop.create_task(run_async(_exchange(self._process, attempts)))
+        self._tasks.add(task)
+        task.add_done_callback(functools.partial(self._continue, attempts))
+
+    def _continue(self, attempts: list[_Attempt], task: asyncio.Task[None]) -> None:
+        self._tasks.remove(task)
+        cancellation = errors.OutcomeUnknown("outcomeUnknown", "The task that had this call was cancelled. Read the object.")
+        error = cancellation if task.cancelled() else task.exception()
+        for attempt in attempts:
+            if error:
+                attempt.fail(error)
+            if attempt.request is None:
+                self._end(attempt)
+        for group in _groups(attempts):
+            self._send(group)
+
+    def _end(self, attempt: _Attempt) -> None:
+        for call in attempt.calls:
+            if call.future and not call.future.done():
+                call.future.set_result(None)
+        if self._waiting[attempt.key]:
+            self._make_ready(attempt.key)
+        else:
+            del self._waiting[attempt.key]
+
+
+def _groups(attempts: list[_Attempt]) -> Iterator[list[_Attempt]]:
+    """Yields the unfinished attempts that can share an operation. A wait for a turn must not hold up other keys."""
+    yield from ([each] for each in attempts if each.request is _Request.AWAIT_TURN)
+    if others := [each for each in attempts if each.request not in (None, _Request.AWAIT_TURN)]:
+        yield others

@@ -1,0 +1,45 @@
+"""The endless sequences of a cluster: the changes of a group, and the leaders of an office."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Generic, Self, TypeVar
+
+from ._library import Handle, Result, library, seconds
+from ._operations import Steps, finish, run, run_async
+
+T = TypeVar("T")
+
+
+class _Watch(Generic[T]):
+    def __init__(self, handle: Handle, owner: object, decode: Callable[[Result], T]) -> None:
+        self._handle = handle
+        self._owner = owner
+        self._decode = decode
+
+    def _next(self, timeout: float | None = None) -> Steps[T]:
+        operation = library().lockstep_next(self._handle, seconds(timeout))
+        return self._decode((yield from finish(operation)))
+
+
+class Watch(_Watch[T]):
+    """An iterator that waits for each element, and continues through a failover. The iteration never ends."""
+
+    def next(self, timeout: float | None = None) -> T:
+        """Waits for the next element. Raises `TimedOut` after `timeout` seconds."""
+        return run(self._next(timeout))
+
+    __next__ = next
+
+    def __iter__(self) -> Self:
+        return self
+
+
+class AsyncWatch(_Watch[T]):
+    """A `Watch` for asyncio. A wait that is cancelled loses no element."""
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> T:
+        return await run_async(self._next())
