@@ -31,6 +31,12 @@ func measureWatches(on nodes: [Node]) async throws {
     ]
     // The pollers rest only some seconds after the start.
     try await Task.sleep(for: .seconds(10))
+    // No watcher can have a change much earlier than the caller of an update without watchers has its result.
+    let ofLoneKey = try await timeUpdates { try await bells[-1].ring() }
+    let ofLoneGroup = try await timeUpdates { try await gong.ring() }
+    print(
+        "an update without a watcher: \(median(from: ofLoneKey.starts, to: ofLoneKey.ends)) µs for a key, \(median(from: ofLoneGroup.starts, to: ofLoneGroup.ends)) µs for a group"
+    )
     for (place, watchedBells, watchedGong) in places {
         let ofKey = try await medianDelay(of: watchedBells[-1].watch { try await $0.name() }.changes) {
             try await bells[-1].ring()
@@ -58,22 +64,33 @@ func measureWatches(on nodes: [Node]) async throws {
 private func medianDelay(of changes: some AsyncSequence & Sendable, after update: () async throws -> Void) async throws
     -> String
 {
-    let count = 2000
     let arrivals = Task {
         var times: [ContinuousClock.Instant] = []
-        for try await _ in changes.prefix(count) { times.append(.now) }
+        for try await _ in changes.prefix(updateCount) { times.append(.now) }
         return times
     }
+    let (starts, ends) = try await timeUpdates(update)
+    return "\(median(from: starts, to: try await arrivals.value)) µs (the caller: \(median(from: starts, to: ends)) µs)"
+}
+
+private let updateCount = 2000
+
+/// Returns the times at which some updates have begun and ended, each after a millisecond of rest.
+private func timeUpdates(_ update: () async throws -> Void) async throws
+    -> (starts: [ContinuousClock.Instant], ends: [ContinuousClock.Instant])
+{
     var starts: [ContinuousClock.Instant] = []
     var ends: [ContinuousClock.Instant] = []
-    for _ in 0..<count {
+    for _ in 0..<updateCount {
         try await Task.sleep(for: .milliseconds(1))
         starts.append(.now)
         try await update()
         ends.append(.now)
     }
-    func median(_ times: [ContinuousClock.Instant]) -> Int {
-        Int(zip(times, starts).map { $0 - $1 }.sorted()[count / 2] / .microseconds(1))
-    }
-    return "\(median(try await arrivals.value)) µs (the caller: \(median(ends)) µs)"
+    return (starts, ends)
+}
+
+/// Returns the median of the microseconds between the starts and the ends.
+private func median(from starts: [ContinuousClock.Instant], to ends: [ContinuousClock.Instant]) -> Int {
+    Int(zip(ends, starts).map { $0 - $1 }.sorted()[starts.count / 2] / .microseconds(1))
 }

@@ -12,7 +12,7 @@ from .waiting import until
 
 
 def run(line, *words, settings=None, timeout=60, codes=(0,), **options):
-    """Runs a command that must exit with one of `codes`, and returns its output. `line` is split at spaces; further words, and a path, are not."""
+    """Runs a command that must exit with one of `codes`, and returns its output. Only a text in `line` is split at spaces."""
     start = line.split() if isinstance(line, str) else [line]
     command = [str(word) for word in [*start, *words]]
     options.setdefault("env", os.environ | (settings or {}))

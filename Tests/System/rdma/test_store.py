@@ -48,7 +48,8 @@ class StoreOverRDMA(Store):
         """Also waits until each node has its state. A node that still fetches it closes its connections at another node's fault."""
         super().start_all()
         for node in NODES:
-            until(lambda: get_page(LOOPBACK, MONITORING_PORT + node, "/health/ready")[0] == 200, f"node {node} is ready", interval=0.5)
+            port = MONITORING_PORT + node
+            until(lambda port=port: get_page(LOOPBACK, port, "/health/ready")[0] == 200, f"node {node} is ready", interval=0.5)
 
     @contextlib.contextmanager
     def cut_off(self, node):

@@ -116,7 +116,9 @@ class Region(contextlib.AbstractContextManager):
         if name in MOUNTS:
             return [LOCKSTEP, "mount", name]
         host = self.hosts[name]
-        options = f"--data {name}/data --bind {host.address} --kafka-port 9092 --exact-shards 3 --kafka-shards 3 --on-disk --files-history 32MiB"
+        options = (
+            f"--data {name}/data --bind {host.address} --kafka-port 9092 --exact-shards 3 --kafka-shards 3 --on-disk --files-history 32MiB"
+        )
         options += f" --monitoring {host.address}:{MONITORING_PORT} --tls-certificate=port.pem --tls-key=port.key"
         return host.command("./slow_sync", f"{name}.delay", f"{name}.syncs", LOCKSTEP, "store", *options.split())
 

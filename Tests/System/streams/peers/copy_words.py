@@ -1,4 +1,4 @@
-"""Copies `words` to `counts` exactly once with librdkafka, as a static member of Kafka's `consumer` protocol. Its argument is the brokers."""
+"""Copies `words` to `counts` exactly once with librdkafka, as a static member of Kafka's `consumer` protocol. It takes the brokers."""
 
 import sys
 
