@@ -9,6 +9,7 @@ import copy
 import dataclasses
 import enum
 import functools
+import inspect
 import os
 import struct
 import threading
@@ -260,14 +261,15 @@ class _Objects(Generic[C]):
             raise TypeError(f"{kind!r} is not a replicated class. Put `@lockstep.replicated` before it.")
         self._process = process
         self._kind = kind
+        self._methods = dict(inspect.getmembers_static(kind, inspect.isfunction))
         self._prefix = f"{vars(kind)['_lockstep_name']}/"
         self._states = States(kind)
         self._cache = _Cache()
 
     def _key(self, key: Key) -> bytes:
-        if isinstance(key, bool) or not isinstance(key, Key):
+        if type(key) is not str and (isinstance(key, bool | enum.Enum) or not isinstance(key, Key)):
             raise TypeError(f"The key is {key!r}; it must be a str, an int or a UUID.")
-        if len(data := f"{self._prefix}{key.value if isinstance(key, enum.Enum) else key}".encode()) > _KEY_BYTES_MAX:
+        if len(data := f"{self._prefix}{key}".encode()) > _KEY_BYTES_MAX:
             raise ValueError(f"The key has {len(data)} bytes with the name of its class, and the limit is {_KEY_BYTES_MAX}. Use its hash.")
         return data
 
@@ -304,8 +306,7 @@ class _Reference:
 
     def __getattr__(self, name: str) -> Any:
         objects = object.__getattribute__(self, "_lockstep_objects")
-        method = next((vars(each)[name] for each in objects._kind.__mro__ if name in vars(each)), None)
-        if not callable(method) or isinstance(method, staticmethod | type):
+        if not (method := objects._methods.get(name)):
             raise AttributeError(f'{objects._kind.__name__} has no method "{name}". Read a field with `objects.read(key).{name}`.')
         return functools.partial(objects.call, self._lockstep_key, method)
 
