@@ -26,7 +26,7 @@ PEER_SETTINGS = {
     "defaults": {},
     "for latency": {"appendEntriesUseBatch": False, "autoTickPeriod": 0.001, "appendEntriesPeriod": 0.01},
     "for batches": {"autoTickPeriod": 0.001, "appendEntriesPeriod": 0.002},
-    "without polling": {"appendEntriesUseBatch": False},
+    "without batches": {"appendEntriesUseBatch": False},
 }
 
 

@@ -10,6 +10,7 @@ import asyncio
 import functools
 import os
 import sys
+import threading
 import time
 import weakref
 from collections.abc import Callable, Coroutine, Generator, Iterator
@@ -46,7 +47,7 @@ def run(steps: Steps[T], while_waiting: Callable[[], None] | None = None) -> T:
     operation = None
     try:
         operation = next(steps)
-        greenlets = _Greenlets.of_caller() if "gevent" in sys.modules else None
+        greenlets = _Greenlets.of_caller()
         wait, sleep = (greenlets.wait, greenlets.gevent.sleep) if greenlets else (library().lockstep_wait, time.sleep)
         while True:
             result = Result()
@@ -87,6 +88,12 @@ async def run_async(steps: Steps[T]) -> T:
             operation.free()
         steps.close()
         raise
+
+
+def new_event() -> Any:
+    """Returns a `threading.Event`, or an event whose wait lets the other greenlets run."""
+    greenlets = _Greenlets.of_caller()
+    return greenlets.gevent.event.Event() if greenlets else threading.Event()
 
 
 def blocking(steps: Callable[P, Steps[T]]) -> Callable[P, T]:
@@ -170,6 +177,8 @@ class _Greenlets:
     @classmethod
     def of_caller(cls) -> _Greenlets | None:
         """Returns None if the caller may block its thread, as it would in a lock of Python. The hub itself cannot yield."""
+        if "gevent" not in sys.modules:
+            return None
         import gevent.event
         import gevent.monkey
 

@@ -13,10 +13,10 @@ import re
 from pathlib import Path
 
 from . import errors
+from ._forking import shared_file
 
 # The files of the Swift runtime, in the process's list of mappings. A wheel adds a hash to their names.
 _RUNTIME_FILE = re.compile(r"/.*/lib(?:swift|dispatch|BlocksRuntime|_?Foundation)[^/]*\.so[^/ ]*$", re.MULTILINE)
-_MFD_CLOEXEC = 1
 
 # The number of times that this process and its ancestors have loaded the library.
 _load_count = 0
@@ -48,9 +48,7 @@ def _load_copies(library: Path, generation: int) -> ctypes.CDLL:
                 if dependency != file and os.fsencode(dependency.name) + b"\0" in contents:
                     load_copy(dependency)
             # The descriptor stays open, because the loader would take a second file with the same path for the first.
-            # Python lacks `os.memfd_create` if it was built for an old C library, as conda's is.
-            if (descriptor := ctypes.CDLL(None, use_errno=True).memfd_create(os.fsencode(file.name), _MFD_CLOEXEC)) < 0:
-                raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+            descriptor = shared_file(file.name)
             with open(descriptor, "wb", closefd=False) as copy:
                 copy.write(names.sub(lambda found: b"%03d%s\0" % (generation, found[1]), contents))
             loaded[file.name] = ctypes.CDLL(f"/proc/self/fd/{descriptor}")

@@ -8,7 +8,7 @@ import contextlib
 import copy
 import itertools
 import weakref
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from typing import Any, Generic, ParamSpec, Self
 
 from ._library import Demand, Handle, library, seconds, text
@@ -16,6 +16,8 @@ from ._operations import SLICE_SECONDS, finish, run
 from ._values import ENCODING, YIELDED, EndOfStream, Endpoint, Item, Pieces, decode
 from .errors import LockstepError
 from .pipelines import Pipeline
+
+__all__ = ["AsyncRemotePipeline", "AsyncStream", "RemotePipeline", "Stream"]
 
 P = ParamSpec("P")
 
@@ -30,7 +32,7 @@ def _value(item: Item) -> Any:
     return decode(content)
 
 
-class Stream:
+class Stream(Iterator[Any], contextlib.AbstractContextManager["Stream"]):
     """The pieces that the last stage yields for one request. Closing or dropping the iterator frees the worker.
 
     The time limit applies to each piece. `next` raises as the call does, and `Interrupted` if the worker or the dispatcher has died.
@@ -40,9 +42,6 @@ class Stream:
         self._caller = caller
         self._items = collections.deque(items)
         self._reuse = reuse
-
-    def __iter__(self) -> Self:
-        return self
 
     def __next__(self) -> Any:
         if not (caller := self._caller):
@@ -65,14 +64,11 @@ class Stream:
 
     __del__ = close
 
-    def __enter__(self) -> Self:
-        return self
-
     def __exit__(self, *exception: object) -> None:
         self.close()
 
 
-class AsyncStream:
+class AsyncStream(AsyncIterator[Any], contextlib.AbstractAsyncContextManager["AsyncStream"]):
     """A `Stream` for asyncio."""
 
     def __init__(self, answers: _Answers, request: int) -> None:
@@ -81,9 +77,6 @@ class AsyncStream:
         self._withdraw = weakref.finalize(self, answers.withdraw, request)
         if self._items.empty():
             self._withdraw()
-
-    def __aiter__(self) -> Self:
-        return self
 
     async def __anext__(self) -> Any:
         if not self._withdraw.alive:
@@ -99,9 +92,6 @@ class AsyncStream:
         """Withdraws the request, unless it has ended."""
         self._withdraw()
         self._items.put_nowait((0, LockstepError("cancelled", "Another task has closed the stream."), 0))
-
-    async def __aenter__(self) -> Self:
-        return self
 
     async def __aexit__(self, *exception: object) -> None:
         await self.aclose()

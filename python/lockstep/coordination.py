@@ -16,6 +16,8 @@ from ._operations import Steps, check, finish, run, run_async
 if TYPE_CHECKING:
     from .processes import _Process
 
+__all__ = ["AsyncHold", "AsyncLock", "Hold", "Leader", "Lock"]
+
 H = TypeVar("H", bound="_Hold")
 
 # The time between two looks at a lost hold that this process has not released yet.
@@ -39,6 +41,8 @@ class _Hold:
         self.token = token
         self._lock = lock
         self._handle = handle
+        # True for the hold of a `with` statement, whose end `close` waits for.
+        self._has_body = False
 
     @property
     def is_lost(self) -> bool:
@@ -90,12 +94,13 @@ class _Release:
 
 
 class _Lock(Generic[H]):
-    def __init__(self, process: _Process, key: str, timeout: float | None, begin: Callable[[float], Handle], hold: type[H]) -> None:
+    _hold_type: type[H]
+
+    def __init__(self, process: _Process[Any], key: str, timeout: float | None, begin: Callable[[float], Handle]) -> None:
         self._process = process
         self._key = key
         self._timeout = seconds(timeout)
         self._begin = begin
-        self._hold_type = hold
         self._waits: dict[int, Handle] = {}
         self._is_cancelled = False
 
@@ -158,7 +163,9 @@ class _Lock(Generic[H]):
 
 
 class Lock(_Lock[Hold]):
-    """A lock or an office of the cluster, with the methods of `threading.Lock`. Any thread may release it, and it is not reentrant."""
+    """A lock or an office of the cluster, used as a `threading.Lock` is. Any thread may release it, and it is not reentrant."""
+
+    _hold_type = Hold
 
     @overload
     def acquire(self) -> Hold: ...
@@ -177,7 +184,9 @@ class Lock(_Lock[Hold]):
         self._hold.release()
 
     def __enter__(self) -> Hold:
-        return self.acquire()
+        hold = self.acquire()
+        hold._has_body = True
+        return hold
 
     def __exit__(self, *exception: object) -> None:
         self.release()
@@ -185,6 +194,8 @@ class Lock(_Lock[Hold]):
 
 class AsyncLock(_Lock[AsyncHold]):
     """A `Lock` for asyncio. If the lock is lost, the body of its `async with` statement is cancelled."""
+
+    _hold_type = AsyncHold
 
     @overload
     async def acquire(self) -> AsyncHold: ...
@@ -202,6 +213,7 @@ class AsyncLock(_Lock[AsyncHold]):
         hold = await self.acquire()
         body = asyncio.current_task()
         assert body
+        hold._has_body = True
         hold._guard = asyncio.create_task(_cancel_at_loss(hold, body))
         return hold
 

@@ -4,6 +4,30 @@ from __future__ import annotations
 
 from typing import Any
 
+__all__ = [
+    "BadInput",
+    "BarrierBroken",
+    "Cancelled",
+    "Error",
+    "Forked",
+    "HoldLost",
+    "Interrupted",
+    "LockstepError",
+    "MethodError",
+    "Mismatch",
+    "NotExecuted",
+    "OutcomeUnknown",
+    "Overloaded",
+    "ParticipantLost",
+    "Removed",
+    "SchemaMismatch",
+    "SessionExpired",
+    "SetAside",
+    "StageFailed",
+    "TimedOut",
+    "UntypedMethodError",
+]
+
 
 class Error(Exception):
     """The base of all exceptions of this package."""

@@ -15,6 +15,8 @@ from ._library import Bytes, Call, Handle, RawCursor, Result, count, library, se
 from ._operations import Steps, awaitable, blocking, check, finish, run, run_async
 from .watches import AsyncWatch, Watch
 
+__all__ = ["AsyncGroup", "Change", "Cursor", "Group", "Lagged"]
+
 T = TypeVar("T")
 C = TypeVar("C")
 G = TypeVar("G", bound="_Group[Any]")

@@ -15,12 +15,14 @@ import struct
 import threading
 import time
 import uuid
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine
 from typing import Any, Concatenate, Generic, NamedTuple, ParamSpec, TypeVar, cast, dataclass_transform, overload
 
 from . import errors
 from ._library import Bytes, Handle, library
-from ._operations import Steps, finish, run, run_async
+from ._operations import Steps, finish, new_event, run, run_async
+
+__all__ = ["AsyncObjects", "Objects", "replicated"]
 
 C = TypeVar("C")
 T = TypeVar("T")
@@ -35,8 +37,6 @@ _CACHE_BYTES_PER_OBJECT = 400
 _TURN_SECONDS_MIN = 0.5
 _TURN_SECONDS_MAX = 60
 _COMMITS_MAX = 8
-# The longest time for which a thread waits for the earlier threads of its key, before it asks the cluster for a turn of its own.
-_THREAD_WAIT_SECONDS = 1
 _IMMUTABLE = frozenset([type(None), bool, int, float, str, bytes])
 # A `lockstep_frame`.
 _FRAME = struct.Struct("=QQIIII")
@@ -69,7 +69,7 @@ def replicated(kind: type[C] | None = None, /, *, name: str | None = None) -> An
         name: The name under which the objects are stored. The default is the name of the class.
 
     Raises:
-        TypeError: A field has no default, or the class has an `__init__` or slots.
+        TypeError: A field has no constant default, a mutable attribute is no field, or the class has an `__init__` or slots.
     """
     if kind is None:
         return functools.partial(replicated, name=name)
@@ -79,14 +79,20 @@ def replicated(kind: type[C] | None = None, /, *, name: str | None = None) -> An
     is_dataclass = "__dataclass_fields__" in vars(kind)
     if "__slots__" in vars(kind) or ("__init__" in vars(kind) and not is_dataclass):
         raise TypeError(f"{kind.__name__} has an `__init__` or slots. Annotate its fields in the class, and give each field a default.")
+    for owner in kind.__mro__:
+        annotations = inspect.get_annotations(owner)
+        for field, default in list(vars(owner).items()):
+            if default.__hash__ is not None or field.startswith("__") or "ClassVar" in str(annotations.get(field)):
+                continue
+            if owner is not kind or field not in annotations:
+                raise TypeError(f'Changes to "{field}" of {owner.__name__} would not be stored. Annotate it as a field or a `ClassVar`.')
+            setattr(kind, field, dataclasses.field(default_factory=functools.partial(copy.deepcopy, default)))
     if not is_dataclass:
-        for field, annotation in kind.__annotations__.items():
-            if (default := vars(kind).get(field)).__hash__ is None and "ClassVar" not in str(annotation):
-                setattr(kind, field, dataclasses.field(default_factory=functools.partial(copy.deepcopy, default)))
         dataclasses.dataclass(kind)
     for each in dataclasses.fields(kind):  # type: ignore[arg-type]
-        if each.default is each.default_factory is dataclasses.MISSING:
-            raise TypeError(f'The field "{each.name}" of {kind.__name__} has no default. Give it the value of an unused key.')
+        factory = each.default_factory
+        if each.default is dataclasses.MISSING and (factory is dataclasses.MISSING or factory() != factory()):
+            raise TypeError(f'The field "{each.name}" of {kind.__name__} has no default, or one that changes. Give it a constant default.')
     kind._lockstep_name = stored_name  # type: ignore[attr-defined]
     return kind
 
@@ -114,29 +120,20 @@ class _Revision(NamedTuple):
     state: bytes
 
 
-class _Cache:
-    """The revisions that this process has seen last. Any revision may be out of date."""
+class _Cache(dict[bytes, _Revision]):
+    """The revisions that this process has seen last, any of which may be out of date. A full cache begins empty again."""
 
-    def __init__(self) -> None:
-        self._revisions: collections.OrderedDict[bytes, _Revision] = collections.OrderedDict()
-        self._size = 0
-        self._lock = threading.Lock()
-
-    def get(self, key: bytes) -> _Revision | None:
-        return self._revisions.get(key)
+    # Threads may miss each other's changes of this estimate.
+    _size = 0
 
     def put(self, key: bytes, revision: _Revision) -> None:
-        with self._lock:
-            if previous := self._revisions.pop(key, None):
-                self._size -= self._size_of(key, previous)
-            self._revisions[key] = revision
-            self._size += self._size_of(key, revision)
-            while self._size > _CACHE_BYTES:
-                self._size -= self._size_of(*self._revisions.popitem(last=False))
-
-    @staticmethod
-    def _size_of(key: bytes, revision: _Revision) -> int:
-        return len(key) + len(revision.state) + _CACHE_BYTES_PER_OBJECT
+        previous = self.get(key)
+        self._size += len(revision.state) + (-len(previous.state) if previous else len(key) + _CACHE_BYTES_PER_OBJECT)
+        if self._size > _CACHE_BYTES:
+            self.clear()
+            self._size = 0
+        else:
+            self[key] = revision
 
 
 class _Call:
@@ -147,6 +144,8 @@ class _Call:
             raise RuntimeError("A method may run more than once, so it cannot call a replicated object. Make both calls from outside.")
         self.future = future
         self.error: BaseException | None = None
+        # Set when a thread that waits for other threads may go on.
+        self.event: Any = None
         self._step = step
         self._value: Any = None
         self._context = contextvars.copy_context()
@@ -176,17 +175,20 @@ class _Attempt:
 
     Attributes:
         request: The next request for the cluster; None when the calls have their outcomes.
+        failure: The error that has ended the attempt without an outcome.
     """
 
     def __init__(self, key: bytes, calls: list[_Call], cache: _Cache) -> None:
         self.key = key
         self.calls = calls
         self.request: _Request | None = _Request.READ
+        self.failure: BaseException | None = None
         self._cache = cache
         # The global generator may have the same seed in all processes.
         self._ticket = int.from_bytes(os.urandom(8)) >> 1 | 1
         self._base = _Revision(_UNKNOWN, b"")
         self._next_state = b""
+        # The commits that have not succeeded. After one of them, the ticket may be in the object's queue.
         self._commit_count = 0
         self._turn_seconds = 0.0
         if known := cache.get(key):
@@ -200,7 +202,7 @@ class _Attempt:
         for call in self.calls:
             state = call.run(state)
         if state == base.state:
-            self.request = _Request.LEAVE_QUEUE if self._commit_count else None if is_fresh else _Request.READ
+            self.request = None if is_fresh else _Request.READ
         elif self._commit_count == _COMMITS_MAX:
             message = f'The object "{self.key.decode()}" has not changed, because this process has missed all its turns. Try again.'
             self.fail(errors.NotExecuted("notExecuted", message))
@@ -217,11 +219,9 @@ class _Attempt:
 
     def advance(self, verdict: int, version: int, code: bytes, state: bytes) -> None:
         """Takes the answer to `request`."""
-        if self.request is _Request.LEAVE_QUEUE:
-            # The calls have their outcomes. After an error, the turn ends by its timer.
-            self.request = None
-        elif verdict == _Verdict.CURRENT:
+        if verdict == _Verdict.CURRENT:
             if self.request is _Request.COMMIT:
+                self._commit_count = 0
                 self._base = _Revision(self._ticket if self._next_state else 0, self._next_state)
             self._cache.put(self.key, self._base)
             self.request = None
@@ -236,7 +236,22 @@ class _Attempt:
     def fail(self, error: BaseException) -> None:
         for call in self.calls:
             call.error = copy.copy(error)
+        self.failure = error
         self.request = None
+
+    def close(self, process: Handle) -> None:
+        """Gives up the place in the queue, without waiting for the cluster. If that fails, the turn ends by its timer."""
+        if self._commit_count:
+            self.request = _Request.LEAVE_QUEUE
+            frame = self.frame()
+            library().lockstep_objects(process, Bytes(frame, len(frame)))
+
+    def settle(self, process: Handle) -> Steps[None]:
+        try:
+            while self.request is not None:
+                yield from _exchange(process, [self])
+        finally:
+            self.close(process)
 
 
 def _exchange(process: Handle, attempts: list[_Attempt]) -> Steps[None]:
@@ -286,9 +301,10 @@ class _Objects(Generic[C]):
 
         return lambda state: self._states.run(state, with_copies)
 
-
-def _itself(instance: C) -> C:
-    return instance
+    def _read(self, key: Key) -> Steps[C]:
+        call = _Call(self._step(lambda instance: instance, (), {}))
+        yield from _Attempt(self._key(key), [call], self._cache).settle(self._process)
+        return cast(C, call.result())
 
 
 def _deletion(state: bytes) -> tuple[bool, bytes]:
@@ -324,7 +340,8 @@ class Objects(_Objects[C]):
 
     def __init__(self, process: Handle, kind: type[C]) -> None:
         super().__init__(process, kind)
-        self._last_threads: dict[bytes, threading.Lock] = {}
+        # The calls of each key. They go one after the other, so that each call finds the present revision in the cache.
+        self._lines: dict[bytes, collections.deque[_Call]] = {}
         self._lock = threading.Lock()
 
     def __getitem__(self, key: Key) -> C:
@@ -336,31 +353,37 @@ class Objects(_Objects[C]):
         return cast(T, self._perform(self._key(key), _Call(self._step(function, arguments, keywords))))
 
     def read(self, key: Key) -> C:
-        """Returns a copy of the object of a key. Changes to the copy are not stored."""
-        return self.call(key, _itself)
+        """Returns a copy of the object of a key, without waiting for any other call. Changes to the copy are not stored."""
+        return run(self._read(key))
 
     def delete(self, key: Key) -> bool:
         """Gives the object of a key its defaults again, and frees its memory. Returns False if no call had changed the object."""
         return bool(self._perform(self._key(key), _Call(_deletion)))
 
     def _perform(self, key: bytes, call: _Call) -> Any:
-        # The threads of a key go one after the other, so that each finds the present revision in the cache. That only saves rounds.
-        own = threading.Lock()
-        own.acquire()
+        attempt, line = None, collections.deque[_Call]()
         try:
             with self._lock:
-                previous = self._last_threads.get(key)
-                self._last_threads[key] = own
-            if previous:
-                previous.acquire(timeout=_THREAD_WAIT_SECONDS)
-            attempt = _Attempt(key, [call], self._cache)
-            while attempt.request is not None:
-                run(_exchange(self._process, [attempt]))
+                line = self._lines.setdefault(key, line)
+                call.event = new_event() if line else None
+                line.append(call)
+            if call.event:
+                call.event.wait()
+            if call.error is None:
+                run((attempt := _Attempt(key, [call], self._cache)).settle(self._process))
         finally:
-            own.release()
             with self._lock:
-                if self._last_threads.get(key) is own:
-                    del self._last_threads[key]
+                if call in line:
+                    line.remove(call)
+                # In an outage, the waiting calls would otherwise wait for one timeout after the other.
+                for other in line if attempt and attempt.failure else ():
+                    other.error = errors.NotExecuted(
+                        "notExecuted", f"The call has not run, because an earlier one has failed: {call.error}"
+                    )
+                if not line:
+                    self._lines.pop(key, None)
+                elif line[0].event:
+                    line[0].event.set()
         return call.result()
 
 
@@ -383,7 +406,7 @@ class AsyncObjects(_Objects[C]):
 
     async def read(self, key: Key) -> C:
         """See `Objects.read`."""
-        return await self.call(key, _itself)
+        return await run_async(self._read(key))
 
     async def delete(self, key: Key) -> bool:
         """See `Objects.delete`."""
@@ -439,15 +462,22 @@ class _Rounds:
         self._tasks.remove(task)
         cancellation = errors.OutcomeUnknown("outcomeUnknown", "The task that had this call was cancelled. Read the object.")
         error = cancellation if task.cancelled() else task.exception()
+        others = []
         for attempt in attempts:
             if error:
                 attempt.fail(error)
             if attempt.request is None:
                 self._end(attempt)
-        for group in _groups(attempts):
-            self._send(group)
+            elif attempt.request is _Request.AWAIT_TURN:
+                # A wait for a turn must not hold up other keys.
+                self._send([attempt])
+            else:
+                others.append(attempt)
+        if others:
+            self._send(others)
 
     def _end(self, attempt: _Attempt) -> None:
+        attempt.close(self._process)
         for call in attempt.calls:
             if call.future and not call.future.done():
                 call.future.set_result(None)
@@ -455,10 +485,3 @@ class _Rounds:
             self._make_ready(attempt.key)
         else:
             del self._waiting[attempt.key]
-
-
-def _groups(attempts: list[_Attempt]) -> Iterator[list[_Attempt]]:
-    """Yields the unfinished attempts that can share an operation. A wait for a turn must not hold up other keys."""
-    yield from ([each] for each in attempts if each.request is _Request.AWAIT_TURN)
-    if others := [each for each in attempts if each.request not in (None, _Request.AWAIT_TURN)]:
-        yield others

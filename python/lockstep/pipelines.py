@@ -35,6 +35,8 @@ from . import _library
 from ._library import count, seconds, text
 from ._values import ENCODING
 
+__all__ = ["Pipeline", "Stage", "pipeline", "stage"]
+
 P = ParamSpec("P")
 
 # The results of the stages that the function of a pipeline has called so far; None outside such a function.

@@ -8,24 +8,27 @@ import functools
 import os
 import re
 import weakref
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, ParamSpec, Self, TypeVar
+from typing import Any, Generic, ParamSpec, Self, TypeVar
 
 from . import wire
 from ._library import Handle, count, library, seconds, text
 from ._operations import Steps, awaitable, blocking, finish, run, run_async
 from .calling import AsyncRemotePipeline, RemotePipeline
-from .coordination import AsyncHold, AsyncLock, Hold, Leader, Lock, _Hold, leader_in
+from .coordination import AsyncLock, Leader, Lock, _Hold, leader_in
 from .groups import AsyncGroup, Group
 from .objects import AsyncObjects, Objects
 from .pipelines import Pipeline
 from .teams import AsyncTeam, LossPolicy, Team
 from .watches import AsyncWatch, Watch
 
+__all__ = ["AsyncClient", "AsyncMember", "AsyncProcess", "Client", "Member", "Process", "connect", "connect_async", "join", "join_async"]
+
 G = TypeVar("G", bound=Group[Any])
 AG = TypeVar("AG", bound=AsyncGroup[Any])
-P = TypeVar("P", bound="_Process")
+P = TypeVar("P", bound="_Process[Any]")
+L = TypeVar("L", Lock, AsyncLock)
 C = TypeVar("C")
 A = ParamSpec("A")
 
@@ -53,7 +56,9 @@ def _settings(settings: dict[str, Setting]) -> Any:
     return (ctypes.c_char_p * (len(lines) + 1))(*lines)
 
 
-class _Process:
+class _Process(Generic[L]):
+    _lock_type: type[L]
+
     def __init__(self, handle: Handle, first_view: int) -> None:
         self._handle, self._first_view = handle, first_view
         # The hold of each lock and office, which any thread may release.
@@ -75,14 +80,24 @@ class _Process:
         """Leaves the cluster, which frees this process's locks. Nothing happens the second time."""
         _open_processes.discard(self)
         if self._is_own:
+            for hold in [each for each in list(self._holds.values()) if not each._has_body]:
+                hold._handle.free()
             # Closing fails only if there is nothing to close.
             yield library().lockstep_close(self._handle)
 
-    def _lock(self, name: str) -> Callable[[float], Handle]:
-        return functools.partial(library().lockstep_lock, self._handle, text(name, "name"))
+    def lock(self, name: str, *, timeout: float | None = None) -> L:
+        """Returns the lock of a name. Waiting threads, tasks and processes get the lock in the order in which they have asked.
 
-    def _campaign(self, office: str, candidate: str) -> Callable[[float], Handle]:
-        return functools.partial(library().lockstep_campaign, self._handle, text(office, "office"), text(candidate, "candidate"))
+        A `with` statement raises `TimedOut` if the lock was not free within `timeout` seconds. With 0, only a free lock is taken.
+        The end of the statement raises `HoldLost` if another process may have had the lock meanwhile.
+        """
+        begin = functools.partial(library().lockstep_lock, self._handle, text(name, "name"))
+        return self._lock_type(self, f'the lock "{name}"', timeout, begin)
+
+    def election(self, office: str, candidate: str, *, timeout: float | None = None) -> L:
+        """Returns an office as a lock, whose holder is the leader. Other processes see the leader under the name `candidate`."""
+        begin = functools.partial(library().lockstep_campaign, self._handle, text(office, "office"), text(candidate, "candidate"))
+        return self._lock_type(self, f'the office "{office}"', timeout, begin)
 
     def _leader(self, office: str) -> Steps[Leader | None]:
         """Returns the present leader of an office; None if there is none."""
@@ -111,7 +126,7 @@ class _Process:
         return int((yield from finish(operation)).number)
 
 
-_open_processes: weakref.WeakSet[_Process] = weakref.WeakSet()
+_open_processes: weakref.WeakSet[_Process[Any]] = weakref.WeakSet()
 
 
 @atexit.register
@@ -120,29 +135,18 @@ def _close_all() -> None:
         run(process._close())
 
 
-class Process(_Process):
+class Process(_Process[Lock]):
     """The features that clients and members share. Use the object in a `with` statement to close it at its end."""
 
-    close = blocking(_Process._close)
-    leader = blocking(_Process._leader)
-    census = blocking(_Process._census)
-    barrier = blocking(_Process._barrier)
+    _lock_type = Lock
+    close = blocking(_Process[Lock]._close)
+    leader = blocking(_Process[Lock]._leader)
+    census = blocking(_Process[Lock]._census)
+    barrier = blocking(_Process[Lock]._barrier)
 
     def objects(self, kind: type[C]) -> Objects[C]:
         """Returns the objects of a class that is marked `@lockstep.replicated`, by key."""
         return self._objects.get(kind) or self._objects.setdefault(kind, Objects(self._handle, kind))  # type: ignore[no-any-return]
-
-    def lock(self, name: str, *, timeout: float | None = None) -> Lock:
-        """Returns the lock of a name. Waiting threads and processes get the lock in the order in which they have asked.
-
-        A `with` statement raises `TimedOut` if the lock was not free within `timeout` seconds. With 0, only a free lock is taken.
-        The end of the statement raises `HoldLost` if another process may have had the lock meanwhile.
-        """
-        return Lock(self, f'the lock "{name}"', timeout, self._lock(name), Hold)
-
-    def election(self, office: str, candidate: str, *, timeout: float | None = None) -> Lock:
-        """Returns an office as a lock, whose holder is the leader. Other processes see the leader under the name `candidate`."""
-        return Lock(self, f'the office "{office}"', timeout, self._campaign(office, candidate), Hold)
 
     def leaders(self, office: str) -> Watch[Leader | None]:
         """Returns the present leader of an office, and then each later leader. An element is None while the office is free."""
@@ -172,25 +176,18 @@ class Process(_Process):
         self.close()
 
 
-class AsyncProcess(_Process):
+class AsyncProcess(_Process[AsyncLock]):
     """A `Process` for asyncio."""
 
-    close = awaitable(_Process._close)
-    leader = awaitable(_Process._leader)
-    census = awaitable(_Process._census)
-    barrier = awaitable(_Process._barrier)
+    _lock_type = AsyncLock
+    close = awaitable(_Process[AsyncLock]._close)
+    leader = awaitable(_Process[AsyncLock]._leader)
+    census = awaitable(_Process[AsyncLock]._census)
+    barrier = awaitable(_Process[AsyncLock]._barrier)
 
     def objects(self, kind: type[C]) -> AsyncObjects[C]:
         """See `Process.objects`."""
         return self._objects.get(kind) or self._objects.setdefault(kind, AsyncObjects(self._handle, kind))  # type: ignore[no-any-return]
-
-    def lock(self, name: str, *, timeout: float | None = None) -> AsyncLock:
-        """See `Process.lock`."""
-        return AsyncLock(self, f'the lock "{name}"', timeout, self._lock(name), AsyncHold)
-
-    def election(self, office: str, candidate: str, *, timeout: float | None = None) -> AsyncLock:
-        """See `Process.election`."""
-        return AsyncLock(self, f'the office "{office}"', timeout, self._campaign(office, candidate), AsyncHold)
 
     async def leaders(self, office: str) -> AsyncWatch[Leader | None]:
         """See `Process.leaders`."""
@@ -249,7 +246,9 @@ class AsyncClient(AsyncProcess):
         return AsyncRemotePipeline(self._handle, pipeline)
 
 
-class _Member(_Process):
+class _Member:
+    _first_view: int
+
     @property
     def is_founder(self) -> bool:
         """True if this member has founded the cluster, and False if it has joined a running cluster."""

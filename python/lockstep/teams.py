@@ -13,6 +13,8 @@ from ._arrays import Elements
 from ._library import Bytes, Handle, Result, TeamOptions, count, library, seconds, text
 from ._operations import Steps, awaitable, blocking, check
 
+__all__ = ["Agreed", "AsyncTeam", "Team"]
+
 T = TypeVar("T")
 A = TypeVar("A")
 M = TypeVar("M", bound="_Team")

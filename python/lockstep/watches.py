@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Generic, Self, TypeVar
+from collections.abc import AsyncIterator, Callable, Iterator
+from typing import Generic, TypeVar
 
 from ._library import Handle, Result, library, seconds
 from ._operations import Steps, finish, run, run_async
+
+__all__ = ["AsyncWatch", "Watch"]
 
 T = TypeVar("T")
 
@@ -22,7 +24,7 @@ class _Watch(Generic[T]):
         return self._decode((yield from finish(operation)))
 
 
-class Watch(_Watch[T]):
+class Watch(_Watch[T], Iterator[T]):
     """An iterator that waits for each element, and continues through a failover. The iteration never ends."""
 
     def next(self, timeout: float | None = None) -> T:
@@ -31,15 +33,9 @@ class Watch(_Watch[T]):
 
     __next__ = next
 
-    def __iter__(self) -> Self:
-        return self
 
-
-class AsyncWatch(_Watch[T]):
+class AsyncWatch(_Watch[T], AsyncIterator[T]):
     """A `Watch` for asyncio. A wait that is cancelled loses no element."""
-
-    def __aiter__(self) -> Self:
-        return self
 
     async def __anext__(self) -> T:
         return await run_async(self._next())

@@ -32,23 +32,38 @@ private struct ObjectRequest: Sendable {
         state = frame.state
     }
 
-    nonisolated(nonsending) func run(at objects: ReplicatedObject.Sharded) async throws -> Verdict {
-        let object = objects[key]
+    nonisolated(nonsending) func run(at objects: ReplicatedObject.Sharded, within timeout: Duration) async throws
+        -> Verdict
+    {
+        let deadline = ContinuousClock.now + timeout
+        while true {
+            do {
+                return try await send(to: objects[key].within(deadline - .now))
+            } catch let error as LockstepError where error.code == .noAnswer && kind != .commit && .now < deadline {
+                // A client repeats an update at another member, and leaves that to the caller of a query.
+            }
+        }
+    }
+
+    private nonisolated(nonsending) func send(to object: ReplicatedObject.KeyHandle) async throws -> Verdict {
         switch kind {
         case .read: return try await object.revision(unless: version).map(Verdict.stale) ?? .current
         case .commit where state.isEmpty: return try await object.remove(after: version, in: turn)
         case .commit: return try await object.commit(state, after: version, in: turn)
         case .awaitTurn: return .stale(try await object.wait { try await $0.revision(inTurnOf: turn.ticket) })
         case .leaveQueue:
-            try await object.leaveQueue(turn.ticket)
+            // A task of its own continues if the caller frees the operation.
+            try await Task.immediate { try await object.leaveQueue(turn.ticket) }.value
             return .current
         }
     }
 
     /// Begins the request, and returns the means to wait for its end. A commit needs no task of its own.
-    nonisolated(nonsending) func begin(at objects: ReplicatedObject.Sharded) async -> () async throws -> Verdict {
+    nonisolated(nonsending) func begin(at objects: ReplicatedObject.Sharded, within timeout: Duration) async -> ()
+        async throws -> Verdict
+    {
         guard kind == .commit, !state.isEmpty else {
-            let task = Task.immediate { try await run(at: objects) }
+            let task = Task.immediate { try await run(at: objects, within: timeout) }
             return { try await task.value }
         }
         do {
@@ -83,15 +98,16 @@ package func askObjects(_ handle: UInt64, _ frames: lockstep_bytes) -> UInt64 {
     Handles.begin {
         let process: any Process = try Handles.opened(handle, as: "client or member")
         let requests = try [Frame](frames).map(ObjectRequest.init)
+        guard !requests.isEmpty else { throw Misuse("There is no frame. Pass at least one request.") }
         return {
             let objects = try await process.replicatedObjects()
             var answers: [UInt8] = []
             if requests.count == 1 {
                 // An awaited call saves a change of threads, and a cancellation ends its wait for a turn.
-                await Frame { try await requests[0].run(at: objects) }.append(to: &answers)
+                await Frame { try await requests[0].run(at: objects, within: process.callTimeout) }.append(to: &answers)
             } else {
                 var ends: [() async throws -> Verdict] = []
-                for request in requests { ends.append(await request.begin(at: objects)) }
+                for request in requests { ends.append(await request.begin(at: objects, within: process.callTimeout)) }
                 for end in ends { await Frame { try await end() }.append(to: &answers) }
             }
             return Outcome(value: answers)

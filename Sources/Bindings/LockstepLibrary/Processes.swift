@@ -17,6 +17,8 @@ protocol Process: Resource {
     func collectives() async throws -> Collectives
 
     func replicatedObjects() async throws -> ReplicatedObject.Sharded
+
+    var callTimeout: Duration { get }
 }
 
 extension Node: Process {
@@ -25,6 +27,8 @@ extension Node: Process {
     }
 
     func replicatedObjects() async throws -> ReplicatedObject.Sharded { try await objects() }
+
+    var callTimeout: Duration { configuration.callTimeout }
 
     func close() async throws { await leave() }
 }
@@ -78,6 +82,8 @@ final class ClientProcess: Process {
         objects.withLock { $0 = opened }
         return opened
     }
+
+    var callTimeout: Duration { client.configuration.callTimeout }
 
     func close() async throws { await client.close() }
 }

@@ -44,7 +44,7 @@ enum OrderRoute {
         // A node of this host answers even if the settings do not fit a client.
         if case .success(let routes) = nodes, (try? settings.get())?.key.isIssued != true { return routes }
         let client = try settings.get()
-        var failure: any Error = NoNodes(cluster: client.cluster)
+        var failures: [String] = []
         for seed in client.seeds {
             do {
                 let connection = try OperatorConnection(to: .remote(seed), as: client, logger: .ofCommand(client.name))
@@ -53,10 +53,12 @@ enum OrderRoute {
                 }
                 return addresses.compactMap(\.self).map { remote($0, client) }
             } catch let error as LockstepError {
-                failure = ProgramFailure(error.message)
+                failures.append(error.message)
             }
         }
-        throw failure
+        guard !failures.isEmpty else { throw NoNodes(cluster: client.cluster) }
+        let summary = "No member of \"\(client.cluster)\" can be asked. Check that its nodes run."
+        throw ProgramFailure(([summary] + failures).joined(separator: "\n"))
     }
 
     /// The name of a node of this host, or the address of another.

@@ -2,6 +2,7 @@
 
 import asyncio
 import collections
+import contextlib
 import contextvars
 import dataclasses
 import datetime
@@ -13,6 +14,7 @@ import signal
 import socket
 import subprocess
 import sys
+import threading
 import time
 import urllib.request
 import uuid
@@ -112,14 +114,66 @@ def test_an_exception_rolls_back_and_counts_only_if_the_state_was_the_present_on
     assert one[name].add("tea") == Cart.limit - 4
 
 
-def test_a_caller_that_has_nothing_to_commit_in_its_turn_leaves_the_queue(open_objects, requests, name):
+@pytest.mark.parametrize("end", [OverflowError, KeyboardInterrupt, None])
+def test_a_caller_that_raises_or_changes_nothing_in_its_turn_leaves_the_queue(open_objects, monkeypatch, name, end):
+    def add_first(cart):
+        if not cart.lines:
+            cart.add("tea")
+        elif end:
+            raise end
+
+    # This turn would outlast the time limit of the next call.
+    monkeypatch.setattr(implementation, "_TURN_SECONDS_MIN", 60)
     one, other = open_objects(), open_objects()
-    one[name].add("tea")
-    other[name].add("tea", Cart.limit - 1)
-    with pytest.raises(OverflowError):
-        one[name].add("tea")
-    other[name].add("milk")
-    assert requests[-3:] == [["COMMIT"], ["LEAVE_QUEUE"], ["COMMIT"]]
+    one.read(name), other[name].add("tea")
+    with pytest.raises(end) if end else contextlib.nullcontext():
+        one.call(name, add_first)
+    assert other[name].add("tea") == 2
+
+
+def test_threads_wait_for_each_other_without_conflicts_and_a_read_waits_for_no_thread(open_objects, requests, name):
+    def add_when_read(cart):
+        has_begun.set()
+        assert was_read.wait(60)
+        return cart.add("tea")
+
+    carts, has_begun, was_read = open_objects(), threading.Event(), threading.Event()
+    with ThreadPoolExecutor(50) as threads:
+        counts = threads.map(lambda _: carts.call(name, add_when_read), range(50))
+        assert has_begun.wait(60) and carts.read(name) == Cart()
+        time.sleep(1.5)
+        was_read.set()
+        assert sorted(counts) == list(range(1, 51))
+    assert requests.count(["COMMIT"]) == 50 and not carts._lines
+
+
+@pytest.mark.parametrize("setup", ["import gevent.monkey; gevent.monkey.patch_all()", ""], ids=["patched", "plain"])
+def test_more_greenlets_than_the_queue_has_places_call_one_object(processes, store, name, setup):
+    source = f"""
+        {setup}
+        import sys, gevent, lockstep
+        @lockstep.replicated
+        class Count:
+            value: int = 0
+        counts = lockstep.connect(sys.argv[1]).objects(Count)
+        calls = [gevent.spawn(counts.call, sys.argv[2], lambda count: setattr(count, "value", count.value + 1)) for _ in range(1100)]
+        gevent.joinall(calls, raise_error=True)
+        print(counts.read(sys.argv[2]).value)
+        """
+    assert processes.python(source, store.cluster, name).stdout.read() == "1100\n"
+
+
+def test_a_read_that_loses_its_node_asks_another_node(name):
+    with Store() as store, lockstep.connect(store.cluster) as client, ThreadPoolExecutor(1) as thread:
+        cart = client.objects(Cart)[name]
+        cart.add("tea")
+        for node in store.nodes:
+            store.processes[node].send_signal(signal.SIGSTOP)
+            size = thread.submit(cart.size)
+            time.sleep(0.05)
+            store.kill(node)
+            assert size.result() == 1
+            store.start_all()
 
 
 def test_a_second_run_gets_the_arguments_as_the_caller_has_passed_them(open_objects, name):
@@ -164,6 +218,11 @@ def test_wrong_classes_keys_and_uses_are_named(open_objects, name):
     carts = open_objects()
     with pytest.raises(TypeError, match="no default"):
         lockstep.replicated(type("Bare", (), {"__annotations__": {"count": int}}))
+    with pytest.raises(TypeError, match="one that changes"):
+        lockstep.replicated(type("Named", (), {"__annotations__": {"id": uuid.UUID}, "id": dataclasses.field(default_factory=uuid.uuid4)}))
+    for bases, attributes in [((), {"lines": []}), ((type("Base", (), {"__annotations__": {"lines": list}, "lines": []}),), {})]:
+        with pytest.raises(TypeError, match="would not be stored"):
+            lockstep.replicated(type("Shared", bases, attributes))
     with pytest.raises(TypeError, match="has an `__init__`"):
         lockstep.replicated(type("Built", (), {"__init__": lambda self: None}))
     with pytest.raises(TypeError, match="not a replicated class"):
@@ -294,7 +353,7 @@ def test_the_cache_is_bounded(open_objects, monkeypatch, name):
     monkeypatch.setattr(implementation, "_CACHE_BYTES", 10_000)
     carts = open_objects()
     assert [carts[f"{name} {number % 30}"].add("tea") for number in range(60)] == [1] * 30 + [2] * 30
-    assert len(carts._cache._revisions) < 30
+    assert len(carts._cache) < 30
 
 
 def test_python_members_keep_their_objects_through_a_restart(name, tmp_path):

@@ -66,6 +66,13 @@ def test_a_hold_without_a_reference_lasts(client, cluster, name):
         assert other.lock(name).acquire(blocking=False)
 
 
+def test_closing_releases_an_acquired_lock_without_waiting_for_the_session(client, cluster, name):
+    # A `close` that waited for this session would outlast the time limit of the test.
+    with lockstep.connect(cluster, session_timeout=1000) as other:
+        hold = other.lock(name).acquire()
+    assert hold.is_lost and client.lock(name).acquire(blocking=False)
+
+
 def test_any_task_releases_a_lock_even_without_awaiting_the_release(cluster, name):
     async def main():
         async with await lockstep.connect_async(cluster) as client:

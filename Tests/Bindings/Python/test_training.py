@@ -228,6 +228,41 @@ def test_a_rank_that_exits_in_its_loop_does_not_make_the_command_succeed(run, ot
     assert run(write(source), other, ranks=2) == code
 
 
+def test_the_end_of_an_earlier_loop_does_not_make_the_command_succeed(run):
+    source = """
+        import os, lockstep.torch, torch
+        torch.distributed.init_process_group("lockstep")
+        network = torch.nn.Linear(1, 1)
+        model = lockstep.torch.ElasticDDP(network, torch.optim.SGD(network.parameters()))
+        list(model.steps(2))
+        for _ in model.steps(4 if os.environ["RANK"] == "0" else 2):
+            os.kill(os.getpid(), 9)
+        """
+    assert run(write(source), ranks=2) == 1
+
+
+def test_each_loop_over_the_batches_of_a_step_is_compared(run, capfd):
+    source = """
+        import sys, lockstep.torch, torch
+        sys.path.append(sys.argv[1])
+        import faults
+        torch.distributed.init_process_group("lockstep")
+        network, weights = torch.nn.Linear(1, 1), [1, 1]
+        sampler = lockstep.torch.ElasticSampler(torch.utils.data.DataLoader(torch.ones(9, 1)))
+        model = lockstep.torch.ElasticDDP(network, torch.optim.SGD(network.parameters()), sampler=sampler)
+        for step in model.steps(3):
+            faults.die({1: 1}.get(step))
+            for weight in weights:
+                for batch in model.batches():
+                    (weight * model(batch)).backward()
+            weights[1] *= 2
+            if step == 1:
+                faults.wait_for_return()
+        """
+    assert run(write(source), PROGRAMS, ranks=2) == 0
+    assert "Declare all state" in capfd.readouterr().err
+
+
 @pytest.mark.timeout(400)
 @pytest.mark.parametrize(("heading", "result"), [("Trainer", "tuned/model.safetensors"), ("your own loop", "checkpoint.pt")])
 def test_the_programs_of_the_article(run, heading, result):

@@ -91,7 +91,7 @@ def test_an_operator_on_another_host_sees_the_status_the_members_and_the_problem
     call("MSET", "one", 1, "two", 2)
     until(lambda: "keys     2\n" in alice("status"), "the status has the keys")
     status = alice("status")
-    assert status.startswith('The store "shop" ') and "nodes    a, b, c" in status and "1 of Redis" in status
+    assert status.startswith('The store "shop" ') and "nodes    a, b, c" in status and "1 of Redis, 0 of Lockstep" in status
     assert "A setting is wrong" not in alice("doctor", codes=(0, 1))
     assert "store/0" not in status and "StoreShard" in alice("status --groups")
     assert [line.split()[0] for line in alice("members").splitlines()[1:]] == ["a", "b", "c"]
@@ -101,6 +101,9 @@ def test_an_operator_on_another_host_sees_the_status_the_members_and_the_problem
     until(lambda: "c (ABSENT)" in alice("status", codes=(0, 1)), "the status names the absent node")
     assert "needs attention" in alice("status")
     assert f"127.0.0.1:{shop.ports['b']['peers']}: " in alice("doctor --cluster shop", codes=(0, 1, 2))
+    end_together([shop.nodes["a"], shop.nodes["b"]])
+    with refused('No member of "shop" can be asked'):
+        alice("status")
 
 
 def test_each_role_has_only_its_rights_and_orders_are_logged_with_their_author(shop):

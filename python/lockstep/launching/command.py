@@ -106,6 +106,8 @@ class _Rank:
         self.recent_restarts = 0
         self.started_at = time.monotonic()
         self.left_out_at = math.inf
+        self.goal = 0
+        self.phase_began_at = self.started_at
         # The other ranks that this rank has reported as left out.
         self.missing: set[str] = set()
         self._restarts = 0
@@ -143,10 +145,14 @@ class _Rank:
             while message := self.connection.recv(64, socket.MSG_DONTWAIT).decode():
                 if message.startswith(progress.LEFT_OUT):
                     self.missing.add(message.removeprefix(progress.LEFT_OUT))
-                elif not message.isalpha():
+                elif message.removeprefix("-").isdigit():
                     return int(message)
                 elif self.phase not in (progress.REFUSED, progress.STRANDED):
+                    if message.startswith(progress.GOAL):
+                        self.goal = int(message.removeprefix(progress.GOAL))
+                        message = progress.TRAINING
                     self.phase = message
+                    self.phase_began_at = time.monotonic()
                     self.left_out_at = math.inf
         return code
 
@@ -162,14 +168,16 @@ class _Supervisor:
         self.running = list(ranks)
         self._options = options
         self._has_trained = False
-        self._has_finished = False
-        # True if the last rank that has left the training has ended without an error. That is the only sign of a program that stops early.
-        self._has_stopped_well = False
+        self._ranks = ranks
+        # The greatest goal that a rank has reached before it has ended without an error.
+        self._reached_goal = -1
+        # The last time at which a rank has left the training before its goal, and True if that rank has ended without an error.
+        self._last_stop = (-math.inf, False)
         self._has_failed = False
 
     @property
     def _has_succeeded(self) -> bool:
-        return self._has_finished or self._has_stopped_well
+        return self._reached_goal >= max(rank.goal for rank in self._ranks) or self._last_stop[1]
 
     def ended_ranks(self) -> list[tuple[_Rank, int]]:
         select.select([rank.connection for rank in self.running], [], [], 0.1)
@@ -187,9 +195,11 @@ class _Supervisor:
         """Handles the ranks that have ended, and returns the command's exit code if the job is over."""
         for rank, code in self.ended_ranks():
             self.running.remove(rank)
-            self._has_finished |= code == 0 and (rank.phase == progress.FINISHED or not self._has_trained)
-            if rank.phase in (progress.TRAINING, progress.LEFT):
-                self._has_stopped_well = code == 0
+            if code == 0 and (rank.phase == progress.FINISHED or not self._has_trained):
+                self._reached_goal = max(self._reached_goal, rank.goal)
+            elif rank.phase in (progress.TRAINING, progress.LEFT):
+                left_at = rank.phase_began_at if rank.phase == progress.LEFT else time.monotonic()
+                self._last_stop = max(self._last_stop, (left_at, code == 0))
             if code and not self._has_trained:
                 forking.say(f"Rank {rank.number} {forking.describe(code)} outside an elastic training, so the job ends.")
                 return 1

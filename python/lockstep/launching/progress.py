@@ -18,6 +18,8 @@ LEFT = "left"
 REFUSED = "refused"
 # The rank was restarted, and no other rank has the state any more.
 STRANDED = "stranded"
+# The beginning of a message with which a rank begins a loop. The number of a later loop is greater.
+GOAL = "goal "
 # The beginning of a message that names another rank, which the training has left out.
 LEFT_OUT = "left out "
 

@@ -138,7 +138,7 @@ class ElasticDDP(DistributedDataParallel):
             start: The number of the first step, after the program has loaded a checkpoint.
         """
         self._catch_up(start)
-        progress.report(progress.TRAINING)
+        progress.report(f"{progress.GOAL}{stop}")
         try:
             while self._counters.next_step < stop:
                 yield self.begin_step()

@@ -53,7 +53,7 @@ def _make_backend(options: Any, pg_options: object) -> Backend:
     is_default = not dist.is_initialized()
     if is_default:
         if Job.present:
-            raise ValueError("Lockstep's Trainer or strategy connects the ranks by itself. Leave `init_process_group` out.")
+            raise ValueError("Lockstep's Trainer connects the ranks itself. Leave `init_process_group` out.")
         # Otherwise the store belongs to one run, and the first rank that comes names that run.
         name, run = _addresses.pop() if _addresses else ("torch", options.store.compare_set("run", "", uuid.uuid4().hex).decode())
         Job.present = Job(name, run, options.group_rank, options.group_size, timeout)

@@ -63,7 +63,7 @@ class Replica:
     """Admits ranks, gives them the state, and compares the ranks.
 
     Attributes:
-        is_comparison_due: True if the ranks have to run `comparing_gradients` before they train on their next batches.
+        is_comparison_due: True if the ranks have to run `comparing_gradients` whenever they train on the batches of this step.
     """
 
     def __init__(
@@ -104,6 +104,7 @@ class Replica:
         # The steps that have begun since the last admission, including its own step; None before any admission.
         self._steps_since_admission: int | None = None
         self.is_comparison_due = False
+        self._has_compared = False
         job.training_count += 1
         self._description: dict[str, Any] = {"number of trainings": job.training_count}
         for name, each in [*module.named_parameters(), *module.named_buffers()]:
@@ -126,7 +127,7 @@ class Replica:
             self._job.is_late = True
             self._seek(math.inf)
             self._take_state()
-        progress.report(progress.TRAINING)
+        progress.report(f"{progress.GOAL}{self._job.training_count}")
 
     def finish(self, *, is_complete: bool) -> None:
         """Tells the launcher that this rank has left its loop, after the last step or earlier."""
@@ -177,8 +178,10 @@ class Replica:
                 self._steps_since_admission = 0
             if self._steps_since_admission is not None:
                 self._steps_since_admission += 1
-                # A step may read state that the first step has not read.
-                self.is_comparison_due |= self._steps_since_admission.bit_count() == 1
+                # A step may read state that the first step has not read. A step without batches leaves its comparison to the next step.
+                is_postponed = self.is_comparison_due and not self._has_compared
+                self.is_comparison_due = is_postponed or self._steps_since_admission.bit_count() == 1
+                self._has_compared = False
 
     @contextlib.contextmanager
     def comparing_gradients(self) -> Iterator[None]:
@@ -187,7 +190,7 @@ class Replica:
         Raises:
             Mismatch: This rank was admitted, and has other gradients than the oldest rank.
         """
-        self.is_comparison_due = False
+        self._has_compared = True
         buffers = {name: each.clone() for name, each in self._module.named_buffers()}
         yield
         sketch = _checksums.sketch([each.grad for each in self._module.parameters()])

@@ -218,7 +218,7 @@ typedef enum {
     LOCKSTEP_COMMIT,
     /// Waits until no other ticket is ahead of `ticket`. The answer is LOCKSTEP_STALE.
     LOCKSTEP_AWAIT_TURN,
-    /// Takes `ticket` out of the queue.
+    /// Takes `ticket` out of the queue, also if the operation is freed before its end.
     LOCKSTEP_LEAVE_QUEUE,
 } lockstep_request;
 

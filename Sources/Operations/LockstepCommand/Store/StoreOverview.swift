@@ -38,7 +38,7 @@ struct StoreOverview {
         let cluster, node: String
         let notReady: String?
         let view: UInt64?
-        let clients: Int
+        var clients: Int
         let portClients: [String: Int]
         let problems: [NodeReport.Problem]
         let tolerance: Tolerance?
@@ -58,8 +58,13 @@ struct StoreOverview {
 
     /// Asks the nodes of one cluster, and leaves out those that do not answer. Returns nil unless the cluster is a store.
     init?(asking routes: [OrderRoute]) throws {
-        let documents: [String] = routes.compactMap { try? $0.ask(.document) }
-        nodes = try documents.map { try JSONDecoder().decode(Node.self, from: Data($0.utf8)) }
+        nodes = try routes.compactMap { route in
+            guard let document: String = try? route.ask(.document) else { return nil }
+            var node = try JSONDecoder().decode(Node.self, from: Data(document.utf8))
+            // From another host, this command is a client of the node too.
+            if case .remote = route { node.clients = max(0, node.clients - 1) }
+            return node
+        }
         let isStore = nodes.contains { $0.groups.contains { $0.name == Self.firstShard } }
         guard isStore, let latest = nodes.max(by: { ($0.view ?? 0) < ($1.view ?? 0) }) else { return nil }
         self.latest = latest
