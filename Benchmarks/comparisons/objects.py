@@ -1,7 +1,7 @@
 """Measures the processor time of a call of a replicated Python class beside PySyncObj, summed over all processes.
 
 Both systems keep 100 carts of ten lines on three members, in memory. Lockstep's caller is a client, and so a fourth process.
-PySyncObj has no clients, so its caller is its leader. Each goal takes the best of PySyncObj's settings for that load.
+PySyncObj's caller is its leader, which is its best case. Each goal takes the best of PySyncObj's settings for that load.
 """
 
 import asyncio

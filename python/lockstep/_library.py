@@ -10,6 +10,7 @@ import sys
 from collections.abc import Callable
 from ctypes import POINTER, c_char_p, c_double, c_int, c_size_t, c_uint32, c_uint64, c_void_p
 from pathlib import Path
+from typing import NoReturn
 
 from . import _runtime
 
@@ -25,6 +26,10 @@ class Handle(c_uint64):
     # The memory that the operation uses. It is released after the handle.
     borrowed: object = None
     free: Callable[[], None]
+
+    def __reduce__(self) -> NoReturn:
+        # The end of a copy would free the original.
+        raise TypeError("a client of Lockstep, or an object that belongs to one, cannot be copied or pickled")
 
 
 class Bytes(ctypes.Structure):

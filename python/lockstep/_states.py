@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import datetime
 import types
 import typing
 from collections.abc import Callable, Iterator
@@ -11,6 +12,7 @@ from typing import Any, Generic, TypeVar
 import msgspec
 
 from . import errors
+from .objects import SCALARS
 
 C = TypeVar("C")
 
@@ -43,9 +45,11 @@ class States(Generic[C]):
             if isinstance(result, types.CoroutineType):
                 result.close()
             raise TypeError(f"A method of {self._name} has returned a {type(result).__name__}. Write a plain `def` without `yield`.")
-        self._check_round_trip(instance, after := self._dump(instance))
+        decoded = self._round_trip(instance, after := self._dump(instance))
         if after == before:
             return result, state
+        # The next call must encode the same names, although the key 10 of a `dict[float, int]` comes back as 10.0.
+        after = _encode(decoded)
         if state and state != before:
             after = self._with_unknown_fields(after, state, before)
         if len(after) > STATE_BYTES_MAX:
@@ -70,17 +74,19 @@ class States(Generic[C]):
         except (TypeError, ValueError, RecursionError) as error:
             raise TypeError(f"The state of {self._name} cannot be encoded: {error}. Use the types that the guide lists.") from None
 
-    def _check_round_trip(self, instance: C, state: bytes) -> None:
+    def _round_trip(self, instance: C, state: bytes) -> Any:
+        """Returns the decoded fields of a state, or raises if they would not behave as those of the instance do."""
         try:
             decoded = self._decode(state)
         except msgspec.DecodeError as error:
             raise TypeError(f"The state of {self._name} does not fit its annotations: {error}. Correct the value or the type.") from None
         for name, value in vars(instance).items():
-            if decoded[name] != value:
+            if decoded[name] != value or _loses_behavior(value):
                 raise TypeError(
-                    f'The field "{name}" of {self._name} would come back from JSON with another value, as a tuple in a list or a NaN '
-                    "does. Annotate the exact type of the value."
+                    f'The field "{name}" of {self._name} would come back from JSON with another value, as a tuple in a list, a NaN, a '
+                    "`defaultdict` or a time with a named zone does. Annotate the exact type, use a plain `dict`, and store times in UTC."
                 )
+        return decoded
 
     def _with_unknown_fields(self, changed: bytes, stored: bytes, understood: bytes) -> bytes:
         """Adds the fields that another release has stored. `understood` is the part of `stored` that this release has decoded."""
@@ -90,6 +96,17 @@ class States(Generic[C]):
             message = f'A newer release has stored "{inner[0]}" in this {self._name}, and this release would drop it. Upgrade this process.'
             raise errors.SchemaMismatch("schemaMismatch", message)
         return _encode(_split(changed) | unknown)
+
+
+def _loses_behavior(value: Any) -> bool:
+    """Returns True if a value would come back equal and yet behave differently: a subclass of `dict`, or a time with a named zone."""
+    if isinstance(value, dict):
+        return type(value) is not dict or _loses_behavior([*value, *value.values()])
+    if isinstance(value, list | tuple | set | frozenset):
+        return not SCALARS.issuperset(map(type, value)) and any(map(_loses_behavior, value))
+    if isinstance(value, datetime.datetime | datetime.time):
+        return not isinstance(value.tzinfo, datetime.timezone | None)
+    return dataclasses.is_dataclass(value) and _loses_behavior([getattr(value, each.name) for each in dataclasses.fields(value)])
 
 
 def _paths(value: Any, path: tuple[str, ...] = ()) -> Iterator[tuple[str, ...]]:

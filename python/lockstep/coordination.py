@@ -37,12 +37,11 @@ def leader_in(result: Result) -> Leader | None:
 
 
 class _Hold:
-    def __init__(self, lock: _Lock[Any], handle: Handle, token: int) -> None:
+    def __init__(self, process: _Process[Any], key: str, handle: Handle, token: int) -> None:
         self.token = token
-        self._lock = lock
+        self._process = process
+        self._key = key
         self._handle = handle
-        # True for the hold of a `with` statement, whose end `close` waits for.
-        self._has_body = False
 
     @property
     def is_lost(self) -> bool:
@@ -50,12 +49,12 @@ class _Hold:
         return not library().lockstep_is_held(self._handle)
 
     def _begin_release(self) -> Handle | None:
-        holds = self._lock._process._holds
-        if holds.get(self._lock._key) is not self:
-            raise RuntimeError(f"This hold of {self._lock._key} is released already. Release each hold once.")
-        del holds[self._lock._key]
+        if self._process._holds.get(self._key) is not self:
+            raise RuntimeError(f"This hold of {self._key} is released already. Release each hold once.")
+        del self._process._holds[self._key]
+        self._process._acquired.discard(self)
         # A fork that leaves its parent's `with` statement has nothing to release.
-        return library().lockstep_close(self._handle) if self._lock._process._is_own else None
+        return library().lockstep_close(self._handle) if self._process._is_own else None
 
 
 class Hold(_Hold):
@@ -95,6 +94,8 @@ class _Release:
 
 class _Lock(Generic[H]):
     _hold_type: type[H]
+    # Only this object keeps the hold of a `with` statement, so the hold ends with it even if an interrupt has skipped `__exit__`.
+    _entered: H
 
     def __init__(self, process: _Process[Any], key: str, timeout: float | None, begin: Callable[[float], Handle]) -> None:
         self._process = process
@@ -116,12 +117,15 @@ class _Lock(Generic[H]):
     def _try(self, blocking: bool, timeout: float | None) -> Steps[H | None]:
         if not blocking and timeout not in (None, -1):
             raise ValueError("A call with `blocking=False` does not wait. Leave its `timeout` out.")
-        if blocking and timeout in (None, -1):
-            return (yield from self._acquire(self._timeout))
+        is_attempt = not blocking or timeout not in (None, -1)
         try:
-            return (yield from self._acquire(seconds(timeout) if blocking else 0))
+            hold = yield from self._acquire(0 if not blocking else seconds(timeout) if is_attempt else self._timeout)
         except errors.TimedOut:
-            return None
+            if is_attempt:
+                return None
+            raise
+        self._process._acquired.add(hold)
+        return hold
 
     def _acquire(self, timeout: float) -> Steps[H]:
         holds = self._process._holds
@@ -153,7 +157,7 @@ class _Lock(Generic[H]):
         if self._is_cancelled:
             operation.free()
             return None
-        return self._hold_type(self, operation, check(result).number)
+        return self._hold_type(self._process, self._key, operation, check(result).number)
 
     @property
     def _hold(self) -> H:
@@ -184,9 +188,8 @@ class Lock(_Lock[Hold]):
         self._hold.release()
 
     def __enter__(self) -> Hold:
-        hold = self.acquire()
-        hold._has_body = True
-        return hold
+        self._entered = run(self._acquire(self._timeout))
+        return self._entered
 
     def __exit__(self, *exception: object) -> None:
         self.release()
@@ -210,10 +213,9 @@ class AsyncLock(_Lock[AsyncHold]):
         return self._hold.release()
 
     async def __aenter__(self) -> AsyncHold:
-        hold = await self.acquire()
+        hold = self._entered = await run_async(self._acquire(self._timeout))
         body = asyncio.current_task()
         assert body
-        hold._has_body = True
         hold._guard = asyncio.create_task(_cancel_at_loss(hold, body))
         return hold
 

@@ -37,7 +37,7 @@ _CACHE_BYTES_PER_OBJECT = 400
 _TURN_SECONDS_MIN = 0.5
 _TURN_SECONDS_MAX = 60
 _COMMITS_MAX = 8
-_IMMUTABLE = frozenset([type(None), bool, int, float, str, bytes])
+SCALARS = frozenset([type(None), bool, int, float, str, bytes])
 # A `lockstep_frame`.
 _FRAME = struct.Struct("=QQIIII")
 # A version that no object has.
@@ -268,6 +268,9 @@ def _exchange(process: Handle, attempts: list[_Attempt]) -> Steps[None]:
 
 
 class _Objects(Generic[C]):
+    # Python would otherwise iterate by `__getitem__`, without an end.
+    __iter__ = None
+
     def __init__(self, process: Handle, kind: type[C]) -> None:
         # A program without replicated classes does not need msgspec.
         from ._states import States
@@ -291,7 +294,7 @@ class _Objects(Generic[C]):
     def _step(self, function: Callable[..., Any], arguments: tuple[Any, ...], keywords: Any) -> Callable[[bytes], tuple[Any, bytes]]:
         def with_copies(instance: C) -> Any:
             # A run that does not count must not change the arguments of the next run.
-            if _IMMUTABLE.issuperset(map(type, (*arguments, *keywords.values()))):
+            if SCALARS.issuperset(map(type, (*arguments, *keywords.values()))):
                 return function(instance, *arguments, **keywords)
             try:
                 copied, copied_keywords = copy.deepcopy((arguments, keywords))
@@ -447,11 +450,8 @@ class _Rounds:
 
     def _begin_attempts(self) -> None:
         keys, self._ready = self._ready, []
-        self._send([_Attempt(key, self._take(key), self._cache) for key in keys])
-
-    def _take(self, key: bytes) -> list[_Call]:
-        calls, self._waiting[key] = self._waiting[key], []
-        return calls
+        self._send([_Attempt(key, self._waiting[key], self._cache) for key in keys])
+        self._waiting.update({key: [] for key in keys})
 
     def _send(self, attempts: list[_Attempt]) -> None:
         task = self._loop.create_task(run_async(_exchange(self._process, attempts)))

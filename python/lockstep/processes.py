@@ -62,7 +62,9 @@ class _Process(Generic[L]):
     def __init__(self, handle: Handle, first_view: int) -> None:
         self._handle, self._first_view = handle, first_view
         # The hold of each lock and office, which any thread may release.
-        self._holds: dict[str, _Hold] = {}
+        self._holds: weakref.WeakValueDictionary[str, _Hold] = weakref.WeakValueDictionary()
+        # The holds from `acquire`, which last without any other reference.
+        self._acquired: set[_Hold] = set()
         self._objects: dict[type, Any] = {}
         self._opener = os.getpid()
         _open_processes.add(self)
@@ -80,7 +82,7 @@ class _Process(Generic[L]):
         """Leaves the cluster, which frees this process's locks. Nothing happens the second time."""
         _open_processes.discard(self)
         if self._is_own:
-            for hold in [each for each in list(self._holds.values()) if not each._has_body]:
+            for hold in list(self._acquired):
                 hold._handle.free()
             # Closing fails only if there is nothing to close.
             yield library().lockstep_close(self._handle)

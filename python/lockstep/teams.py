@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import dataclasses
 import functools
 from collections.abc import Callable, Sequence
-from typing import Any, Generic, Literal, Self, TypeVar
+from typing import Any, Generic, Literal, TypeVar
 
 from . import errors, wire
 from ._arrays import Elements
@@ -165,7 +166,7 @@ class _Team:
         yield library().lockstep_close(self._handle)
 
 
-class Team(_Team):
+class Team(_Team, contextlib.AbstractContextManager["Team"]):
     """One participant's access to a team, whose participants make the same operations in the same order, one at a time.
 
     An array without gaps is read and written where it is, and any other array is copied. A participant that is interrupted during an
@@ -181,14 +182,11 @@ class Team(_Team):
     synchronize = blocking(_Team._synchronize)
     leave = blocking(_Team._leave)
 
-    def __enter__(self) -> Self:
-        return self
-
     def __exit__(self, *exception: object) -> None:
         self.leave()
 
 
-class AsyncTeam(_Team):
+class AsyncTeam(_Team, contextlib.AbstractAsyncContextManager["AsyncTeam"]):
     """A `Team` for asyncio. Leave an array alone until its operation has ended."""
 
     all_reduce = awaitable(_Team._all_reduce)
@@ -199,9 +197,6 @@ class AsyncTeam(_Team):
     barrier = awaitable(_Team._barrier)
     synchronize = awaitable(_Team._synchronize)
     leave = awaitable(_Team._leave)
-
-    async def __aenter__(self) -> Self:
-        return self
 
     async def __aexit__(self, *exception: object) -> None:
         await self.leave()

@@ -7,6 +7,7 @@ import contextvars
 import dataclasses
 import datetime
 import decimal
+import gc
 import itertools
 import json
 import re
@@ -41,6 +42,8 @@ def recipe(heading):
 class Cart:
     lines: dict[str, int] = {}  # noqa: RUF012
     anything: Any = None
+    times: list[datetime.datetime] = []  # noqa: RUF012
+    bids: dict[float, int] = {}  # noqa: RUF012
     limit: ClassVar[int] = 1_000_000
 
     def add(self, item: str, count: int = 1) -> int:
@@ -186,6 +189,28 @@ def test_a_second_run_gets_the_arguments_as_the_caller_has_passed_them(open_obje
         one[name].keep(each for each in items)
 
 
+class Zone(datetime.tzinfo):
+    """Stands for a `ZoneInfo`, whose data a machine may lack."""
+
+    def utcoffset(self, _):
+        return datetime.timedelta(hours=1)
+
+
+def test_an_integer_as_a_key_of_floats_is_no_field_of_another_release(open_objects, name):
+    carts = open_objects()
+    for price in (10, 10.5):
+        carts.call(name, lambda cart, price: cart.bids.update({price: 1}), price)
+    assert carts.read(name).bids == {10: 1, 10.5: 1}
+
+
+def test_a_reference_as_an_argument_is_refused_and_leaves_the_client_open(open_objects, name):
+    carts = open_objects()
+    with pytest.raises(TypeError, match="cannot be copied"):
+        carts[name].keep(carts["other"])
+    gc.collect()
+    assert carts[name].add("tea") == 1
+
+
 async def _awaiting(cart):
     cart.add("tea")
 
@@ -199,6 +224,8 @@ async def _awaiting(cart):
         (lambda cart: cart.keep({1: 2}), TypeError, "another value"),
         (lambda cart: cart.keep([float("nan")]), TypeError, "another value"),
         (lambda cart: cart.keep(float("nan")), TypeError, "another value"),
+        (lambda cart: setattr(cart, "lines", collections.Counter(cart.lines)), TypeError, "another value"),
+        (lambda cart: cart.times.append(datetime.datetime(2027, 1, 1, tzinfo=Zone())), TypeError, "another value"),
         (lambda cart: cart.add("tea", 0.5), TypeError, "does not fit its annotations"),
         (lambda cart: cart.keep("x" * (1 << 20)), ValueError, "limit is 1 MiB"),
         (lambda cart: setattr(cart, "total", 1), AttributeError, "total"),
@@ -229,6 +256,8 @@ def test_wrong_classes_keys_and_uses_are_named(open_objects, name):
         open_objects(type("Child", (Cart,), {}))
     with pytest.raises(TypeError, match="a str, an int or a UUID"):
         carts.read(1.5)
+    with pytest.raises(TypeError, match="not iterable"):
+        list(carts)
     with pytest.raises(ValueError, match="limit is 1024"):
         carts.read("x" * 1024)
     with pytest.raises(AttributeError, match=r"read\(key\)\.lines"):

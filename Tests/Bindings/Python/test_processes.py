@@ -66,6 +66,11 @@ def test_a_hold_without_a_reference_lasts(client, cluster, name):
         assert other.lock(name).acquire(blocking=False)
 
 
+def test_the_hold_of_a_with_statement_ends_with_its_lock_if_an_interrupt_has_skipped_the_exit(client, name):
+    client.lock(name).__enter__()
+    assert client.lock(name).acquire(timeout=20)
+
+
 def test_closing_releases_an_acquired_lock_without_waiting_for_the_session(client, cluster, name):
     # A `close` that waited for this session would outlast the time limit of the test.
     with lockstep.connect(cluster, session_timeout=1000) as other:

@@ -155,13 +155,14 @@ def test_the_batches_of_an_async_stage_overlap_and_a_withdrawn_batch_is_cancelle
 
 def test_a_plain_generator_that_waits_holds_up_no_other_stream_and_keeps_its_thread(processes, tmp_path):
     source = """
-        import threading, lockstep
-        barrier = threading.Barrier(3)
+        import contextvars, threading, lockstep
+        barrier, model = threading.Barrier(3), contextvars.ContextVar("model")
+        model.set("loaded")
 
         def pieces():
             for _ in range(5):
                 barrier.wait(60)
-                yield threading.get_ident()
+                yield threading.get_ident(), model.get()
 
         generate = lockstep.stage(name="generate", workers=1, concurrency=3)(lambda numbers: [pieces() for _ in numbers])
         app = lockstep.pipeline(name="app")(lambda number: generate(number))

@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 import collections
 import contextlib
+import contextvars
 import os
+import sys
 import time
 import traceback
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
@@ -65,13 +67,17 @@ class _OnThread(AsyncIterator[Any]):
 
     def __init__(self, source: Iterator[Any]) -> None:
         self._source = source
+        self._context = contextvars.copy_context()
         self._thread = ThreadPoolExecutor(1)
+        # A stage often turns gradients off for its whole thread.
+        if torch := sys.modules.get("torch"):
+            self._thread.submit(torch.set_grad_enabled, torch.is_grad_enabled())
 
     async def __anext__(self) -> Any:
-        return await asyncio.wrap_future(self._thread.submit(next, self._source, EndOfStream))
+        return await asyncio.wrap_future(self._thread.submit(self._context.run, lambda: next(self._source, EndOfStream)))
 
     async def aclose(self) -> None:
-        closing = self._thread.submit(getattr(self._source, "close", lambda: None))
+        closing = self._thread.submit(self._context.run, getattr(self._source, "close", lambda: None))
         self._thread.shutdown(wait=False)
         await asyncio.wrap_future(closing)
 
