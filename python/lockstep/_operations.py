@@ -77,14 +77,13 @@ async def run_async(steps: Steps[T]) -> T:
             # A short call has its answer already, and needs no queue. The other tasks get their turn all the same.
             await asyncio.sleep(operation if isinstance(operation, float) else 0)
             if isinstance(operation, Handle) and not library().lockstep_wait(operation, 0, result):
-                await _Tasks.of(loop).expect(operation, loop)
+                await _Tasks.of(loop).wait(operation, loop)
                 library().lockstep_wait(operation, 0, result)
             operation = steps.send(result)
     except StopIteration as end:
         return end.value  # type: ignore[no-any-return]
     except BaseException:
         if isinstance(operation, Handle):
-            _Tasks.forget(operation, loop)
             operation.free()
         steps.close()
         raise
@@ -147,19 +146,17 @@ class _Tasks:
             cls._of_loop[loop] = weakref.ref(tasks := cls(loop))
         return tasks
 
-    @classmethod
-    def forget(cls, operation: Handle, loop: asyncio.AbstractEventLoop) -> None:
-        if tasks := (known := cls._of_loop.get(loop)) and known():
-            tasks._futures.pop(operation.value, None)
-
-    def expect(self, operation: Handle, loop: asyncio.AbstractEventLoop) -> asyncio.Future[None]:
-        future = self._futures[operation.value] = loop.create_future()
-        self._queue.add(operation)
-        return future
+    async def wait(self, operation: Handle, loop: asyncio.AbstractEventLoop) -> None:
+        self._futures[operation.value] = loop.create_future()
+        try:
+            self._queue.add(operation)
+            await self._futures[operation.value]
+        finally:
+            del self._futures[operation.value]
 
     def _wake(self) -> None:
         for number in self._queue.take_all():
-            if (future := self._futures.pop(number, None)) and not future.done():
+            if (future := self._futures.get(number)) and not future.done():
                 future.set_result(None)
 
 

@@ -304,14 +304,13 @@ class _Objects(Generic[C]):
 
         return lambda state: self._states.run(state, with_copies)
 
+    def _delete(self, state: bytes) -> tuple[bool, bytes]:
+        return bool(state), b""
+
     def _read(self, key: Key) -> Steps[C]:
         call = _Call(self._step(lambda instance: instance, (), {}))
         yield from _Attempt(self._key(key), [call], self._cache).settle(self._process)
         return cast(C, call.result())
-
-
-def _deletion(state: bytes) -> tuple[bool, bytes]:
-    return bool(state), b""
 
 
 class _Reference:
@@ -337,8 +336,7 @@ class Objects(_Objects[C]):
 
     - `TypeError`, if the new state cannot be encoded, and `ValueError` if it is larger than 1 MiB. The object is unchanged.
     - `SchemaMismatch`, if the stored state does not fit the class. The object is unchanged.
-    - `OutcomeUnknown`, if the cluster has not answered a commit within the `call_timeout`. After any other `LockstepError`, the object is
-      unchanged.
+    - `OutcomeUnknown`, if a commit had no answer within the `call_timeout`. After any other `LockstepError`, the object is unchanged.
     """
 
     def __init__(self, process: Handle, kind: type[C]) -> None:
@@ -361,7 +359,7 @@ class Objects(_Objects[C]):
 
     def delete(self, key: Key) -> bool:
         """Gives the object of a key its defaults again, and frees its memory. Returns False if no call had changed the object."""
-        return bool(self._perform(self._key(key), _Call(_deletion)))
+        return bool(self._perform(self._key(key), _Call(self._delete)))
 
     def _perform(self, key: bytes, call: _Call) -> Any:
         attempt, line = None, collections.deque[_Call]()
@@ -380,9 +378,7 @@ class Objects(_Objects[C]):
                     line.remove(call)
                 # In an outage, the waiting calls would otherwise wait for one timeout after the other.
                 for other in line if attempt and attempt.failure else ():
-                    other.error = errors.NotExecuted(
-                        "notExecuted", f"The call has not run, because an earlier one has failed: {call.error}"
-                    )
+                    other.error = errors.NotExecuted("notExecuted", f"The call has not run, because an earlier call failed: {call.error}")
                 if not line:
                     self._lines.pop(key, None)
                 elif line[0].event:
@@ -413,7 +409,7 @@ class AsyncObjects(_Objects[C]):
 
     async def delete(self, key: Key) -> bool:
         """See `Objects.delete`."""
-        return bool(await self._perform(self._key(key), _deletion))
+        return bool(await self._perform(self._key(key), self._delete))
 
     async def _perform(self, key: bytes, step: Callable[[bytes], tuple[Any, bytes]]) -> Any:
         loop = asyncio.get_running_loop()
@@ -460,8 +456,7 @@ class _Rounds:
 
     def _continue(self, attempts: list[_Attempt], task: asyncio.Task[None]) -> None:
         self._tasks.remove(task)
-        cancellation = errors.OutcomeUnknown("outcomeUnknown", "The task that had this call was cancelled. Read the object.")
-        error = cancellation if task.cancelled() else task.exception()
+        error = errors.OutcomeUnknown("outcomeUnknown", "The event loop has cancelled the call.") if task.cancelled() else task.exception()
         others = []
         for attempt in attempts:
             if error:
