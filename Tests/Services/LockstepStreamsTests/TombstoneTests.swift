@@ -36,7 +36,12 @@ struct TombstoneTests {
                 [Append(batch: stream.topic.batch(of: records))], to: [stream.topic[0]])[0].get()
             try await stream.configure(["max.compaction.lag.ms": "1", "delete.retention.ms": "1"])
             try await eventually { try await stream.all() == ["1 Optional(1)", "2 nil"] }
-            let cleaning = try await stream.streams.offsets(of: [stream.topic[0]])[0].get().cleaning
+            // A pass removes records in one update, and records its end in the next.
+            var cleaning: Partition.Cleaning?
+            try await eventually {
+                cleaning = try await stream.streams.offsets(of: [stream.topic[0]])[0].get().cleaning
+                return cleaning.map { $0.end > 0 } == true
+            }
             #expect(cleaning?.end == 1 && cleaning?.tombstones == nil, "no later pass is due")
             try await stream.append(3, key: "other")
             try await eventually { try await stream.all() == ["3 Optional(3)"] }
