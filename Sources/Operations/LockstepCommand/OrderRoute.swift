@@ -57,7 +57,7 @@ enum OrderRoute {
             }
         }
         guard !failures.isEmpty else { throw NoNodes(cluster: client.cluster) }
-        let summary = "No member of \"\(client.cluster)\" can be asked. Check that its nodes run."
+        let summary = "Each seed of \"\(client.cluster)\" has failed. Check that its nodes run."
         throw ProgramFailure(([summary] + failures).joined(separator: "\n"))
     }
 

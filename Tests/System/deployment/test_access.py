@@ -102,7 +102,7 @@ def test_an_operator_on_another_host_sees_the_status_the_members_and_the_problem
     assert "needs attention" in alice("status")
     assert f"127.0.0.1:{shop.ports['b']['peers']}: " in alice("doctor --cluster shop", codes=(0, 1, 2))
     end_together([shop.nodes["a"], shop.nodes["b"]])
-    with refused('No member of "shop" can be asked'):
+    with refused('Each seed of "shop" has failed'):
         alice("status")
 
 
