@@ -180,21 +180,26 @@ def test_a_rank_that_dies_at_the_start_can_be_restarted_and_a_changed_rank_leave
     assert [each.stdout.read() for each in ranks] == ["differs\n", "(1, 2)\n", "(1, 2)\n"]
 
 
-def test_a_rank_that_enlarges_a_job_takes_the_changed_attributes_and_keeps_its_own_setup(processes, name):
+def test_a_rank_that_enlarges_a_job_takes_the_declared_state_and_keeps_its_own_setup(processes, name):
     source = """
         import sys, time, torch, torch.distributed as dist, lockstep.torch
         dist.init_process_group("lockstep", init_method=sys.argv[1], rank=(rank := int(sys.argv[2])), world_size=rank + 1)
         network = torch.nn.Linear(2, 1)
         network.rank = rank
-        network.phase = "warm-up"
-        model = lockstep.torch.ElasticDDP(network, torch.optim.SGD(network.parameters()))
+        class Schedule:
+            phase = "warm-up"
+            def state_dict(self):
+                return self.phase
+            def load_state_dict(self, phase):
+                self.phase = phase
+        model = lockstep.torch.ElasticDDP(network, torch.optim.SGD(network.parameters()), schedule := Schedule())
         while len(model.contributors) < 2:
             if model.begin_step() == 0:
-                network.phase = "main"
+                schedule.phase = "main"
                 print("has begun")
             model(torch.ones(2)).sum().backward()
             time.sleep(0.05)
-        print(network.rank, network.phase)
+        print(network.rank, schedule.phase)
         """
     first = processes.python(source, f"lockstep://{name}", 0)
     assert first.stdout.readline() == "has begun\n"
@@ -316,8 +321,8 @@ def test_any_weight_learning_rate_or_object_that_differs_is_noticed(processes, n
     for rank, process in enumerate(ranks):
         none, seed, position, weight, rate = process.stdout.read().splitlines()
         assert none == "finished"
-        assert "The Loader" in seed and "at the start" in seed
-        assert "The Loader" in position and "at step 1." in position
+        assert "The shared Loader" in seed and "at the start" in seed
+        assert "The shared Loader" in position and "at step 1." in position
         assert ("its weights" if rank == 1 else "finished") in weight
         assert ("its learning rates" if rank == 1 else "finished") in rate
 
