@@ -75,7 +75,7 @@ class HoldLost(LockstepError):
 
 
 class Cancelled(LockstepError):
-    """A wait for a lock or an office has ended, because the program has called `cancel`."""
+    """A wait has ended, because the program has cancelled it, as with `cancel` of a lock or an office."""
 
 
 class BarrierBroken(LockstepError):
@@ -153,24 +153,9 @@ class UntypedMethodError(MethodError):
         return str(self.args[0])
 
 
-_BY_CODE: dict[str, type[LockstepError]] = {
-    "timedOut": TimedOut,
-    "joinTimedOut": TimedOut,
-    "notExecuted": NotExecuted,
-    "outcomeUnknown": OutcomeUnknown,
-    "schemaMismatch": SchemaMismatch,
-    "sessionExpired": SessionExpired,
-    "lost": HoldLost,
-    "broken": BarrierBroken,
-    "mismatch": Mismatch,
-    "participantLost": ParticipantLost,
-    "removed": Removed,
-    "stageFailed": StageFailed,
-    "setAside": SetAside,
-    "interrupted": Interrupted,
-    "overloaded": Overloaded,
-    "forked": Forked,
-}
+# A class is named after its code. Only these three codes have a class of another name.
+_BY_CODE: dict[str, type[LockstepError]] = {"joinTimedOut": TimedOut, "lost": HoldLost, "broken": BarrierBroken}
+_BY_CODE |= {each.__name__[0].lower() + each.__name__[1:]: each for each in LockstepError.__subclasses__()}
 
 GENERATE_AGAIN = "Generate the module again with `lockstep schema --python`."
 

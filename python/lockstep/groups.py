@@ -19,7 +19,6 @@ __all__ = ["AsyncGroup", "Change", "Cursor", "Group", "Lagged"]
 
 T = TypeVar("T")
 C = TypeVar("C")
-G = TypeVar("G", bound="_Group[Any]")
 
 Consistency = Literal["linearizable", "leased", "local"]
 Outcome = Literal["executed", "pending", "notExecuted", "unknown"]
@@ -134,15 +133,10 @@ class _Group(Generic[C]):
         self._consistency = typing.get_args(Consistency).index("leased" if self._actor.is_sharded else "linearizable")
 
     @classmethod
-    def _open(cls: type[G], client: Handle, owner: object, name: str | None) -> Steps[G]:
+    def _open(cls, client: Handle, owner: object, name: str | None) -> Steps[Self]:
         schema, group = base64.b64decode(cls._actor.schema), text(cls._actor.group if name is None else name, "name")
         handle = library().lockstep_open(client, group, Bytes(schema, len(schema)), cls._actor.is_sharded)
-        result = yield handle
-        if result.error_code == b"groupNotHosted":
-            raise errors.LockstepError(
-                "groupNotHosted", f'No member hosts the group "{group.decode()}". `lockstep status` lists the groups.'
-            )
-        check(result)
+        yield from finish(handle)
         return cls(handle, owner)
 
     def within(self, timeout: float) -> Self:

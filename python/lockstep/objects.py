@@ -10,10 +10,12 @@ import dataclasses
 import enum
 import functools
 import inspect
+import itertools
 import os
 import struct
 import threading
 import time
+import traceback
 import uuid
 from collections.abc import Callable, Coroutine
 from typing import Any, Concatenate, Generic, NamedTuple, ParamSpec, TypeVar, cast, dataclass_transform, overload
@@ -136,6 +138,14 @@ class _Cache(dict[bytes, _Revision]):
             self[key] = revision
 
 
+def _is_interruption(error: BaseException) -> bool:
+    """Returns True if an exception does not depend on the state. A signal's handler has the interrupted frame among its arguments."""
+    for outer, inner in itertools.pairwise(frame for frame, _ in traceback.walk_tb(error.__traceback__)):
+        if any(each is outer for value in inner.f_locals.values() for each in (value if type(value) is tuple else [value])):
+            return True
+    return not isinstance(error, Exception)
+
+
 class _Call:
     """A step from one state to the next, and the outcome of its last run."""
 
@@ -148,18 +158,20 @@ class _Call:
         self.event: Any = None
         self._step = step
         self._value: Any = None
+        self._is_interrupted = False
         self._context = contextvars.copy_context()
         self._context.run(_is_in_method.set, True)
 
     def run(self, state: bytes) -> bytes:
         """Returns the next state, which is `state` if the call raises or its task was cancelled."""
-        self.error = None
-        if not (self.future and self.future.cancelled()):
+        if not (self._is_interrupted or (self.future and self.future.cancelled())):
+            self.error = None
             try:
                 self._value, state = self._context.run(self._step, state)
             except BaseException as error:
+                self._is_interrupted = _is_interruption(error)
                 # In an event loop, only the calling task may get the exception.
-                if not self.future and not isinstance(error, Exception):
+                if self._is_interrupted and not self.future:
                     raise
                 self.error = error
         return state

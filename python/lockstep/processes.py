@@ -27,7 +27,6 @@ __all__ = ["AsyncClient", "AsyncMember", "AsyncProcess", "Client", "Member", "Pr
 
 G = TypeVar("G", bound=Group[Any])
 AG = TypeVar("AG", bound=AsyncGroup[Any])
-P = TypeVar("P", bound="_Process[Any]")
 L = TypeVar("L", Lock, AsyncLock)
 C = TypeVar("C")
 A = ParamSpec("A")
@@ -75,7 +74,7 @@ class _Process(Generic[L]):
         return self._opener == os.getpid()
 
     @classmethod
-    def _open(cls: type[P], handle: Handle) -> Steps[P]:
+    def _open(cls, handle: Handle) -> Steps[Self]:
         return cls(handle, (yield from finish(handle)).number)
 
     def _close(self) -> Steps[None]:
@@ -169,7 +168,7 @@ class Process(_Process[Lock]):
             minimum_size: With fewer contributors, an operation raises `ParticipantLost`.
             timeout: The longest wait for other participants, in seconds. Those that are later are removed from the team.
         """
-        return run(Team._join(self._handle, self, team, size, name, on_loss, minimum_size, timeout))
+        return run(Team._join(self, team, size, name, on_loss, minimum_size, timeout))
 
     def __enter__(self) -> Self:
         return self
@@ -199,7 +198,7 @@ class AsyncProcess(_Process[AsyncLock]):
         self, team: str, size: int, *, name: str | None = None, on_loss: LossPolicy = "continue", minimum_size: int = 1, timeout: float = 60
     ) -> AsyncTeam:
         """See `Process.team`."""
-        return await run_async(AsyncTeam._join(self._handle, self, team, size, name, on_loss, minimum_size, timeout))
+        return await run_async(AsyncTeam._join(self, team, size, name, on_loss, minimum_size, timeout))
 
     async def __aenter__(self) -> Self:
         return self

@@ -7,18 +7,20 @@ import ctypes
 import dataclasses
 import functools
 from collections.abc import Callable, Sequence
-from typing import Any, Generic, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Literal, Self, TypeVar
 
 from . import errors, wire
 from ._arrays import Elements
 from ._library import Bytes, Handle, Result, TeamOptions, count, library, seconds, text
 from ._operations import Steps, awaitable, blocking, check
 
+if TYPE_CHECKING:
+    from .processes import _Process
+
 __all__ = ["Agreed", "AsyncTeam", "Team"]
 
 T = TypeVar("T")
 A = TypeVar("A")
-M = TypeVar("M", bound="_Team")
 
 Reduction = Literal["sum", "average", "product", "minimum", "maximum"]
 LossPolicy = Literal["continue", "fail"]
@@ -61,21 +63,13 @@ class _Team:
 
     @classmethod
     def _join(
-        cls: type[M],
-        process: Handle,
-        owner: object,
-        team: str,
-        size: int,
-        name: str | None,
-        on_loss: LossPolicy,
-        minimum_size: int,
-        timeout: float,
-    ) -> Steps[M]:
+        cls, process: _Process[Any], team: str, size: int, name: str | None, on_loss: LossPolicy, minimum_size: int, timeout: float
+    ) -> Steps[Self]:
         if on_loss not in ("continue", "fail"):
             raise ValueError(f'`on_loss` is {on_loss!r}; it must be "continue" or "fail".')
         own_name = None if name is None else text(name, "name")
         options = TeamOptions(own_name, count(size, "size"), count(minimum_size, "minimum_size"), on_loss == "fail", seconds(timeout))
-        joined = cls(library().lockstep_team(process, text(team, "team"), options), owner)
+        joined = cls(library().lockstep_team(process._handle, text(team, "team"), options), process)
         joined.is_newcomer = bool((yield from joined._finish(joined._handle))[0].number)
         return joined
 

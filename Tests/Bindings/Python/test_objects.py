@@ -7,6 +7,7 @@ import contextvars
 import dataclasses
 import datetime
 import decimal
+import functools
 import gc
 import itertools
 import json
@@ -115,6 +116,43 @@ def test_an_exception_rolls_back_and_counts_only_if_the_state_was_the_present_on
         one[name].add("tea")
     assert other[name].add("tea", -5) == Cart.limit - 5
     assert one[name].add("tea") == Cart.limit - 4
+
+
+def end_by_name(number, frame):
+    raise TimeoutError
+
+
+def end_by_tuple(*_):
+    raise TimeoutError
+
+
+@pytest.mark.parametrize("handler", [end_by_name, functools.partial(end_by_tuple, "soft limit")])
+@pytest.mark.parametrize("is_async", [False, True])
+def test_the_exception_of_a_signal_ends_a_call_that_has_run_on_an_outdated_state(store, open_objects, name, handler, is_async):
+    def add_with_signal(cart):
+        if not cart.lines:
+            signal.raise_signal(signal.SIGUSR1)
+        cart.add("milk")
+
+    async def call_in_loop():
+        async with await lockstep.connect_async(store.cluster) as client:
+            carts = client.objects(Cart)
+            await carts.read(name), other[name].add("tea")
+            await carts.call(name, add_with_signal)
+
+    def call_in_thread():
+        carts = open_objects()
+        carts.read(name), other[name].add("tea")
+        carts.call(name, add_with_signal)
+
+    other = open_objects()
+    former = signal.signal(signal.SIGUSR1, handler)
+    try:
+        with pytest.raises(TimeoutError):
+            asyncio.run(call_in_loop()) if is_async else call_in_thread()
+    finally:
+        signal.signal(signal.SIGUSR1, former)
+    assert other.read(name).lines == {"tea": 1}
 
 
 @pytest.mark.parametrize("end", [OverflowError, KeyboardInterrupt, None])

@@ -72,6 +72,38 @@ def test_a_restarted_rank_returns_with_declared_state_and_is_refused_without_it(
         torch.testing.assert_close(torch.load(f"{fate}-1.pt"), torch.load("calm-1.pt"))
 
 
+@pytest.mark.parametrize("fate", ["declared", "undeclared", "only for evaluation"])
+def test_a_restarted_rank_is_refused_if_an_undeclared_average_of_the_weights_differs(run, capfd, fate):
+    source = """
+        import sys, lockstep.torch, torch
+        sys.path.append(sys.argv[1])
+        import faults
+        fate = sys.argv[2]
+        torch.distributed.init_process_group("lockstep")
+        torch.manual_seed(0)
+        network = torch.nn.Linear(1, 1)
+        optimizer = torch.optim.SGD(network.parameters())
+        average = torch.optim.swa_utils.AveragedModel(network)
+        model = lockstep.torch.ElasticDDP(network, optimizer, *([average] if fate == "declared" else []))
+        for step in model.steps(4):
+            model(torch.ones(1)).backward()
+            optimizer.step()
+            if fate != "only for evaluation":
+                average.update_parameters(network)
+            elif step == 0:
+                judge = torch.nn.Linear(1, 1)
+            if step == 1:
+                faults.die(1)
+            if step == 2:
+                faults.wait_for_return()
+        torch.save(average.state_dict(), f"{faults.RANK}.pt")
+        """
+    assert run(write(source), PROGRAMS, fate, ranks=2) == 0
+    assert ("has other weights outside of the model" in capfd.readouterr().err) == (fate == "undeclared") != Path("1.pt").exists()
+    if fate != "undeclared":
+        torch.testing.assert_close(torch.load("0.pt"), torch.load("1.pt"), rtol=0, atol=0)
+
+
 def test_a_restarted_rank_without_a_sampler_warns_that_it_was_not_compared(run, capfd):
     source = """
         import sys, lockstep.torch, torch

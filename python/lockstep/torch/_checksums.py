@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copyreg
+import gc
 import inspect
 import math
 import zlib
@@ -34,6 +35,13 @@ def of_window(tensors: Iterable[Tensor], step: int) -> int:
             flat = flat[start : start + size]
         checksum = zlib.crc32(bytes_of(flat).numpy().data, checksum)
     return checksum
+
+
+def of_all_parameters() -> set[int]:
+    """Returns a checksum of a part of each dense parameter in this process, whichever module has it."""
+    gc.collect()
+    parameters = [each for each in gc.get_objects() if type(each) is torch.nn.Parameter]
+    return {of_window([each], 0) for each in parameters if each.is_cpu and each.layout == torch.strided and not each.is_quantized}
 
 
 def sketch(tensors: Iterable[Tensor | None]) -> list[float]:

@@ -152,7 +152,7 @@ class Job:
         self, team: str, size: int, timeout: float, check: Callable[[], None] | None = None, place: int | None = None, minimum_size: int = 1
     ) -> Team:
         name = f"rank-{self.rank if place is None else place:03}"
-        steps = Team._join(self._member._handle, self._member, f"{team}-{self._identity}", size, name, "continue", minimum_size, timeout)
+        steps = Team._join(self._member, f"{team}-{self._identity}", size, name, "continue", minimum_size, timeout)
         return run_steps(steps, check)
 
     def _exists(self, team: str) -> bool:

@@ -175,6 +175,7 @@ class Replica:
             if is_newcomer:
                 self._probation = _Probation.UNTESTED
             if has_newcomers:
+                self._compare_other_networks(is_newcomer)
                 self._steps_since_admission = 0
             if self._steps_since_admission is not None:
                 self._steps_since_admission += 1
@@ -325,6 +326,13 @@ class Replica:
                     f"{subject} {self._job.rank} differs in its {name}: {own.get(name, 'none')} here, and {expected.get(name, 'none')} on "
                     "the other ranks. Give all ranks the same model, data and options, and share every scheduler and optimizer."
                 )
+
+    def _compare_other_networks(self, is_newcomer: bool) -> None:
+        """Refuses a newcomer that has weights of its own in place of weights that all other ranks have, such as a moving average."""
+        own = _checksums.of_all_parameters()
+        others = [checksums for is_new, checksums in _ranks.gather(self._job, (is_newcomer, own)).values() if not is_new]
+        if is_newcomer and others and own.difference(*others) and set.intersection(*others) - own:
+            _refuse(f"Rank {self._job.rank} was restarted, and has other weights outside of the model than the others. {DECLARING_STATE}")
 
     def _compare_shared(self, moment: str) -> None:
         """Raises unless a majority has this rank's objects. An object that differs on all ranks belongs to one rank, and all raise."""

@@ -312,7 +312,8 @@ package final class GroupRegistry: Sendable {
         guard let channel = found else {
             if state.withLock({ $0.deleted.contains(group) }) { throw LockstepError.deleted(group) }
             throw LockstepError(
-                .groupNotHosted, "This node does not host \"\(group)\". Call `node.host` for it first."
+                .groupNotHosted,
+                "The member does not host \"\(group)\". Choose a name that `lockstep status` lists, or let the members call `node.host` for it first."
             )
         }
         guard isMeant(channel) else {
