@@ -77,8 +77,11 @@ extension WireReader {
             offset += 1
             let size = try readVarint()
             if size >= UInt64(WireTag.integerLimit), let value = T(exactly: size) { return value }
-            offset = start
+        } else if T.isSigned, peekByte() == WireTag.negative.rawValue {
+            offset += 1
+            if let complement = T(exactly: try readVarint()) { return ~complement }
         }
+        offset = start
         return try readAnyInteger()
     }
 

@@ -82,8 +82,19 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
     @usableFromInline var spares: [Actor] = []
     @usableFromInline private(set) weak var shard: Shard?
 
+    /// Returns the running actor as the owner of work. The program compiles this closure for its own types, unlike a method of ``RunningActors``.
+    @usableFromInline let findRunningOwner: (ActorTable) throws -> WorkOwners?
+
     /// Creates a table without actors.
-    public init() {}
+    @inlinable
+    public convenience init() {
+        self.init { table in
+            try table.running.map { WorkOwners(keys: [$0.digest], actorKey: try table.encodedKey(of: $0)) }
+        }
+    }
+
+    @usableFromInline
+    init(findRunningOwner: @escaping (ActorTable) throws -> WorkOwners?) { self.findRunningOwner = findRunningOwner }
 
     /// Adds ``states`` to a list. The signature leaves out the key's type, so that a wrong type causes no error in generated code.
     public static func add(to maps: inout KeyedMapList, named name: String) {
@@ -111,7 +122,7 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
     }
 
     /// The actor whose code is running; nil outside of the actor's methods.
-    var running: Activation? { activations.isEmpty ? nil : activations[current] }
+    @inlinable var running: Activation? { activations.isEmpty ? nil : activations[current] }
 
     /// Runs a method of the actor with a key, which is the first of `keys`. If the method throws, nothing changes.
     @inlinable
@@ -148,11 +159,18 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
     }
 
     /// Returns the encoding by which an actor's timers name its key. Equal keys may have different encodings, and all timers of the actor must use the same.
-    private func encodedKey(of activation: Activation) throws -> [UInt8] {
-        guard !Actor.Key.hasOneEncoding, let shard else { return try WireWriter.bytes(of: activation.key) }
-        let timers = shard.work.timers.table.items(of: activation.digest...activation.digest)
-        let key = timers.lazy.compactMap { $0.value.actorKey(as: Actor.Key.self) }.first { $0 == activation.key }
-        return try WireWriter.bytes(of: key ?? activation.key)
+    @inlinable
+    func encodedKey(of activation: Activation) throws -> [UInt8] {
+        let key = Actor.Key.hasOneEncoding ? nil : keyInTimers(of: activation)
+        var writer = WireWriter()
+        try writer.write(key ?? activation.key)
+        return writer.bytes
+    }
+
+    @usableFromInline
+    func keyInTimers(of activation: Activation) -> Actor.Key? {
+        let timers = shard?.work.timers.table.items(of: activation.digest...activation.digest)
+        return timers?.lazy.compactMap { $0.value.actorKey(as: Actor.Key.self) }.first { $0 == activation.key }
     }
 
     /// Stores the called actor, and lets each stored actor of the running update hear of the end of the update's client.
@@ -321,7 +339,7 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
 
 extension ActorTable: RunningActors {
     var runningOwner: WorkOwners? {
-        get throws { try running.map { WorkOwners(keys: [$0.digest], actorKey: try encodedKey(of: $0)) } }
+        get throws { try findRunningOwner(self) }
     }
 
     var runningKey: UInt64? { running?.digest }

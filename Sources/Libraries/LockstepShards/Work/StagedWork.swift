@@ -27,14 +27,21 @@ struct StagedWork {
 }
 
 /// The keys to which the work of the running code belongs.
+@usableFromInline
 struct WorkOwners {
     /// The positions of the keys, in the order of the method's parameters.
     let keys: [UInt64]
     /// The encoded key of a ``KeyedActor``.
-    var actorKey: [UInt8]?
+    let actorKey: [UInt8]?
+
+    @usableFromInline
+    init(keys: [UInt64], actorKey: [UInt8]? = nil) {
+        self.keys = keys
+        self.actorKey = actorKey
+    }
 
     /// The positions in ascending order, each once.
-    var sortedKeys: [UInt64] { keys.sorted().withoutRepeats }
+    var sortedKeys: [UInt64] { keys.count == 1 ? keys : keys.sorted().withoutRepeats }
 
     /// Returns the name of a named timer in its table. Two keys may share a position, so the key itself is part of the name.
     func item(ofTimer name: String, of owner: UInt64) -> KeyItem {
