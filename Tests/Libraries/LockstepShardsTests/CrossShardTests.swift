@@ -51,6 +51,39 @@ distributed actor Splitter: CallSplitter {
     }
 }
 
+/// The links of a client, which count their probes.
+private final class CountingLinks: ShardLinks {
+    let probes = Atomic(0)
+    private let base: any ShardLinks
+
+    init(_ base: any ShardLinks) { self.base = base }
+
+    var referenceScope: ReferenceScope { base.referenceScope }
+
+    func layout(by deadline: Int64) async throws -> SlotLayout { try await base.layout(by: deadline) }
+
+    nonisolated(nonsending) func open(_ shard: Int) async throws -> CallChannel? { nil }
+
+    nonisolated(nonsending) func run(_ calls: CallList, at shard: Int, by deadline: Int64) async throws
+        -> [ReplyOutcome]
+    {
+        try await base.run(calls, at: shard, by: deadline)
+    }
+
+    nonisolated(nonsending) func outcomes(of tickets: [Int64], at shard: Int) async throws -> [TicketOutcome] {
+        try await base.outcomes(of: tickets, at: shard)
+    }
+
+    func probe(_ shard: Int, by deadline: Int64) async throws {
+        probes.add(1, ordering: .relaxed)
+        try await base.probe(shard, by: deadline)
+    }
+
+    func checkMove(_ request: MoveCheck.Request, at shard: Int, within timeout: Duration) async throws -> MoveCheck {
+        try await base.checkMove(request, at: shard, within: timeout)
+    }
+}
+
 // The keys "b", "c", "d" and "a" are in the first, second, third and last quarter of the slots.
 @Suite("Calls of several shards", .timeLimit(.minutes(2)))
 struct CrossShardTests {
@@ -106,6 +139,32 @@ struct CrossShardTests {
                 }
                 #expect(try await read.run() != nil)
             }
+        }
+    }
+
+    @Test("A call of several shards probes its further shard, unless that has just answered a batch")
+    func probing() async throws {
+        try await withCluster(of: 1) { nodes in
+            let crates = try await nodes[0].host("crates", shards: 2) { Crates(actorSystem: $0) }
+            let add = try #require(Crates.schema.methods.first { $0.name == "add(_:to:)" }).number
+            func probeCount(of calls: [String]...) async throws -> Int {
+                let links = CountingLinks(crates.shards.groups)
+                let router = ShardRouter(links, injectedBug: nil)
+                for keys in calls {
+                    let call = try EncodedCall(add) {
+                        try $0.add([UInt8]())
+                        try $0.add(keys)
+                    }
+                    let named = try NamedKeys(keys.map { try $0.digest })
+                    try await router.submit(call, named, by: Duration.seconds(60).deadline).value(as: Void.self)
+                }
+                return links.probes.load(ordering: .relaxed)
+            }
+            #expect(try await probeCount(of: ["b", "a"]) == 1)
+            // An answer expires, so a busy machine may need several attempts.
+            var counts: [Int] = []
+            while counts.last != 0, counts.count < 20 { counts.append(try await probeCount(of: ["a"], ["b", "a"])) }
+            #expect(counts.last == 0)
         }
     }
 

@@ -25,7 +25,7 @@ final class ShardRouter: Sendable {
     private static let sentCallGrace: Int64 = 20_000_000
     /// The least nanoseconds between two alarms, so that deadlines that are close together share one alarm.
     private static let alarmSpacing: Int64 = 2_000_000
-    /// The nanoseconds for which a shard that has answered a probe counts as serving.
+    /// The nanoseconds for which a shard that has answered a batch or a probe counts as serving.
     private static let probeValidity: Int64 = 100_000_000
     /// The time for which an awaited transaction keeps later calls at its gates. The gates spare the shards conflicts, but a move takes long.
     private static let gateTime = Duration.milliseconds(100)
@@ -313,7 +313,7 @@ final class ShardRouter: Sendable {
         do {
             _ = try await Shards<DynamicActor>.concurrently(doubtful) { [self] shard in
                 try await links.probe(shard, by: deadline)
-                state.withLock { $0.servesUntil[shard] = now() + Self.probeValidity }
+                noteAnswer(of: shard)
             }
         } catch {
             // A resize may have emptied the silent shard, which cannot say so.
@@ -324,6 +324,11 @@ final class ShardRouter: Sendable {
             }
             throw error
         }
+    }
+
+    /// Spares the next calls a probe. A pipeline would otherwise wait for one busy shard after the other, and never fill.
+    private func noteAnswer(of shard: Int) {
+        state.withLock { $0.servesUntil[shard] = now() + Self.probeValidity }
     }
 
     private func admit(_ routed: Routed, _ state: inout State) -> Admission {
@@ -509,6 +514,7 @@ final class ShardRouter: Sendable {
             if !tickets.isEmpty { list.append(try ShardMethod.forget.call(tickets)) }
             let deadline = calls.lazy.map(\.deadline).max() ?? Self.backgroundTimeout.deadline
             var outcomes = try await links.run(list, at: shard, by: deadline)
+            noteAnswer(of: shard)
             if !tickets.isEmpty { outcomes.removeLast() }
             for index in outcomes.indices where outcomes[index].error != nil {
                 outcomes[index] = outcomes[index].portable(in: links.referenceScope)
