@@ -148,7 +148,7 @@ struct CrossShardTests {
             let crates = try await nodes[0].host("crates", shards: 2) { Crates(actorSystem: $0) }
             let add = try #require(Crates.schema.methods.first { $0.name == "add(_:to:)" }).number
             func probeCount(of calls: [String]...) async throws -> Int {
-                let links = CountingLinks(crates.shards.groups)
+                let links = CountingLinks(try crates.shards.groups)
                 let router = ShardRouter(links, injectedBug: nil)
                 for keys in calls {
                     let call = try EncodedCall(add) {
