@@ -147,9 +147,13 @@ struct TestStore {
     /// Returns true if all replicas of the first shards have the same state.
     func replicasAgree(shards: Int = 1) async throws -> Bool {
         for shard in 0..<shards {
-            var hashes = Set<UInt64>()
-            for namespace in namespaces { hashes.insert(try await namespace.stateHash(ofShard: shard)) }
-            if hashes.count > 1 { return false }
+            // A shard also has updates of its own, such as those that forget outcomes, so only states of one version are compared.
+            var statuses: [GroupStatus] = []
+            while Set(statuses.map(\.updates)).count != 1 {
+                statuses = []
+                for namespace in namespaces { statuses.append(try await namespace.status(ofShard: shard)) }
+            }
+            if Set(statuses.map(\.stateHash)).count > 1 { return false }
         }
         return true
     }
@@ -163,10 +167,10 @@ func withStore(
 }
 
 extension Namespace {
-    fileprivate func stateHash(ofShard index: Int) async throws -> UInt64 {
+    fileprivate func status(ofShard index: Int) async throws -> GroupStatus {
         let shard = try await shards.shards.shard(index)
         // The query returns when this replica has run all updates.
         _ = try await shard.currentSettings()
-        return try await shard.group.stateHash()
+        return try await shard.group.status(hashingState: true)
     }
 }
