@@ -33,9 +33,6 @@ struct ShardedActorOptions: ParsableArguments {
             await connected.close()
         } catch let error as LockstepError {
             await client?.close()
-            if error.code == .groupNotHosted {
-                throw ProgramFailure("No member hosts \"\(name)\". `lockstep status` lists the names.")
-            }
             throw ProgramFailure(
                 error.code == .schemaMismatch ? "\"\(name)\" is no sharded actor. \(error.message)" : error.message)
         }

@@ -33,12 +33,9 @@ struct WorkflowOptions: ParsableArguments {
             await connected.close()
         } catch let error as LockstepError {
             await client?.close()
-            switch error.code {
-            case .groupNotHosted:
-                throw ProgramFailure("No member hosts \"\(name)\". `lockstep status` lists the names.")
-            case .schemaMismatch: throw ProgramFailure("\"\(name)\" is not the name of workflows. \(error.message)")
-            default: throw ProgramFailure(error.message)
-            }
+            throw ProgramFailure(
+                error.code == .schemaMismatch
+                    ? "\"\(name)\" is not the name of workflows. \(error.message)" : error.message)
         }
     }
 }

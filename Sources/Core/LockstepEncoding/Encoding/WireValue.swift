@@ -4,6 +4,7 @@ extension WireWriter {
     /// Returns the encoding of one value, as calls and snapshots have it.
     ///
     /// - Throws: The error of the value's `encode(to:)`, or an error for a value that has no unambiguous encoding.
+    @inlinable
     public static func bytes(of value: some Encodable) throws -> [UInt8] {
         var writer = WireWriter()
         try writer.write(value)

@@ -162,9 +162,7 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
     @inlinable
     func encodedKey(of activation: Activation) throws -> [UInt8] {
         let key = Actor.Key.hasOneEncoding ? nil : keyInTimers(of: activation)
-        var writer = WireWriter()
-        try writer.write(key ?? activation.key)
-        return writer.bytes
+        return try WireWriter.bytes(of: key ?? activation.key)
     }
 
     @usableFromInline

@@ -14,6 +14,7 @@ package struct LoggedView: Sendable, Codable {
     let left: [UInt64]
     let failed: [UInt64]
 
+    @Wire
     package struct Member: Sendable, Codable {
         package let name: String
         package let incarnation: UInt64
