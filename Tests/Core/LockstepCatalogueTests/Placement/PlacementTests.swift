@@ -1,9 +1,17 @@
+import Distributed
 import LockstepCoreTesting
 import Testing
 
 @testable import Lockstep
 @testable import LockstepControlPlane
 @testable import LockstepFixtures
+
+@Replicated
+private distributed actor Chime {
+    typealias Change = Int
+
+    distributed func ring(_ number: Int) { publish(number) }
+}
 
 @Suite("Placement in a running cluster", .timeLimit(.minutes(2)))
 struct PlacementTests {
@@ -43,6 +51,30 @@ struct PlacementTests {
         #expect(try await ledgers[0].balance(of: "x") == 56)
         #expect(try await ledgers[0].group.stateHash() == ledgers[2].group.stateHash())
         await leave(nodes)
+    }
+
+    @Test("When a replica moves away, a reader on its member gets an error, and a client's reader continues")
+    func readersOfAMovedReplica() async throws {
+        let cluster = ClusterFixture(size: 1)
+        let first = try await cluster.found()[0]
+        let placement = ReplicaPlacement.custom("the last") { Array($0.members.suffix(1)) }
+        let former = try await first.host("chime", placement: placement) { Chime(actorSystem: $0) }
+        let client = try await cluster.connect()
+        var ofClient = try await client.group(Chime.self, "chime").changes.makeAsyncIterator()
+        let reading = Task { [changes = former.group.changes] in for try await _ in changes {} }
+        try await former.ring(1)
+        guard case .change(1, _)? = try await ofClient.next() else { throw CancellationError() }
+
+        let late = try await cluster.join("late")
+        let present = try await late.host("chime", placement: placement) { Chime(actorSystem: $0) }
+        let ofWaitingReader = await #expect(throws: LockstepError.self) { try await reading.value }
+        #expect(ofWaitingReader?.code == .notReplica)
+        let ofLaterReader = await #expect(throws: LockstepError.self) { for try await _ in former.group.changes {} }
+        #expect(ofLaterReader?.code == .notReplica)
+        try await present.ring(2)
+        guard case .change(2, _)? = try await ofClient.next() else { throw CancellationError() }
+        await client.close()
+        await leave([first, late])
     }
 
     private func join(_ name: String, in cluster: ClusterFixture, tier: String) async throws -> Node {

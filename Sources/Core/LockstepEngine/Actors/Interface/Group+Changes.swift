@@ -50,6 +50,7 @@ private struct GroupChangeReader<Replica: ReplicatedActor>: ChangeReader {
             case .lagged(let cursor):
                 return .lagged(cursor: cursor)
             case .wait(let reply):
+                if let refusal = group?.refusalOfSpare { reply.fail(refusal) }
                 position = try await reply.value()
             }
         }
@@ -60,7 +61,8 @@ extension Group {
     /// The changes that updates publish on this node, starting when this property is read, not when iteration begins.
     ///
     /// In a client, the sequence starts after the last update whose result the client has, and continues when members
-    /// fail. It keeps the client's session open.
+    /// fail. It keeps the client's session open. On a member that is a spare, or becomes one, the sequence ends with
+    /// ``LockstepError/Code/notReplica``.
     public var changes: Changes<Replica.Change> {
         Changes(GroupChangeReader(feed(after: nil), after: nil, following: followed))
     }
@@ -90,6 +92,12 @@ extension Group {
         case .past(_, let point): ChangeFeed.ended(because: point.refusal(in: id))
         case .named(let binding): ChangeFeed.ended(because: binding.failure)
         }
+    }
+
+    /// The error for a reader on a spare, whose feed stays silent; nil on a replica and in a client.
+    fileprivate var refusalOfSpare: LockstepError? {
+        guard case .member(let channel) = way, let refusal = channel.current.queue.refusal else { return nil }
+        return refusal.code == .notReplica ? refusal : nil
     }
 
     /// Returns the cursor after all updates that have run on any member.

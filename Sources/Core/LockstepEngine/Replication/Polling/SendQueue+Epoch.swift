@@ -30,6 +30,7 @@ extension SendQueue {
         }
         for query in queries { refuse(query, because: error) }
         waiters.dismissParked()
+        changes.wakeReaders()
         for reply in unsent { reply.fail(error) }
         for waiting in dropped {
             guard case .queries(let queries) = waiting else {

@@ -230,6 +230,16 @@ package final class ChangeFeed: Sendable {
         for reader in waiting { reader.succeed(Position.count(0)) }
     }
 
+    /// Lets this node's waiting readers look again, because the node has become a spare.
+    func wakeReaders() {
+        let readers = state.withLock { state in
+            let end = Position.count(state.shownEver)
+            return state.takeWaiting(for: []).map { (reader: $0, position: end) }
+                + exchange(&state.waitingToBegin, with: [])
+        }
+        for (reader, position) in readers { reader.succeed(position) }
+    }
+
     /// Ends the feed. Readers still receive the retained changes.
     package func end(because error: LockstepError) {
         let (waiting, position) = state.withLock { state in
