@@ -26,7 +26,7 @@ struct KeyTests {
         var random = SeededRandom(seed: seed)
         let count = random.pick([1, 3, 7, 1024])
         var layout = SlotLayout(shards: count)
-        var owners = Slot.all.map { SlotLayout.firstOwner(of: $0, shards: count) }
+        var owners = Slot.all.map { $0 * count / Slot.count }
         for _ in 0..<50 {
             let ends = (0..<2).map { _ in random.pick([0, 5462, Slot.count, random.pick(0...Slot.count)]) }.sorted()
             let slots = ends[0]..<ends[1]

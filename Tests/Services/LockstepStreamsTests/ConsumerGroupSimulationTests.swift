@@ -92,7 +92,7 @@ struct ConsumerGroupSimulationTests {
             default: if pausedUntil[index] <= now { clients[index].step(in: &group, at: now, unique: step) }
             }
             violations += group.checkInvariants()
-            if let deadline = group.nextDeadline, deadline <= now {
+            if !group.overdueMembers(at: now).isEmpty {
                 group.expire(at: now)
                 violations += group.checkInvariants()
             }

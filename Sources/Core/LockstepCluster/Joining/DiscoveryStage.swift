@@ -41,11 +41,10 @@ package struct ClusterReport: Equatable, Sendable, Codable {
     package var hasMajority: Bool = true
     package var voters: Voters
 
-    package init(id: ClusterID, view: UInt64, members: [MeshNode], voters: Voters, hasMajority: Bool = true) {
+    package init(id: ClusterID, view: UInt64, members: [MeshNode], voters: Voters) {
         self.id = id
         self.view = view
         self.members = members
-        self.hasMajority = hasMajority
         self.voters = voters
     }
 

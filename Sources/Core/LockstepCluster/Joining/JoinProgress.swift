@@ -16,16 +16,10 @@ public struct JoinProgress: Sendable, Hashable, Codable, CustomStringConvertible
     /// The reason why a running cluster does not admit the node yet: a quarantine, or a bad disk or link. Nil at other times.
     public package(set) var keptOut: String?
 
-    package init(
-        present: [String], expected: Int, missing: [String], missingSeeds: [String] = [],
-        withoutMajority: [String] = [], keptOut: String? = nil
-    ) {
+    package init(present: [String], expected: Int, missing: [String]) {
         self.present = present
         self.expected = expected
         self.missing = missing
-        self.missingSeeds = missingSeeds
-        self.withoutMajority = withoutMajority
-        self.keptOut = keptOut
     }
 
     /// Such as `1 of 3 nodes here (a). Durable groups wait for b, c: …`.

@@ -13,15 +13,10 @@ extension GroupStatus {
         /// True if a later audit has found the two replicas equal again, for example after a refill.
         public package(set) var isRepaired = false
 
-        package init(
-            member: String, versions: ClosedRange<UInt64>, properties: [String], keys: [String: String] = [:],
-            isRepaired: Bool = false
-        ) {
+        package init(member: String, versions: ClosedRange<UInt64>, properties: [String]) {
             self.member = member
             self.versions = versions
             self.properties = properties
-            self.keys = keys
-            self.isRepaired = isRepaired
         }
 
         /// The name under which the check of determinism lists the results of updates among the properties.

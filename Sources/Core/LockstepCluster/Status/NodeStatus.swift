@@ -36,9 +36,7 @@ public struct NodeStatus: Sendable, Hashable, Codable {
     package init(
         cluster: String, began: Timestamp?, view: UInt64, rank: Int, members: [Member],
         changes: [ClusterView.ChangeReport],
-        pollers: [Poller], rdma: RDMA?, groups: [Group], hearsMajority: Bool = true,
-        tolerance: GroupStatus.FailureTolerance? = nil,
-        mirror: NodeStatus.Mirror? = nil
+        pollers: [Poller], rdma: RDMA?, groups: [Group], tolerance: GroupStatus.FailureTolerance?
     ) {
         self.cluster = cluster
         self.began = began
@@ -49,9 +47,7 @@ public struct NodeStatus: Sendable, Hashable, Codable {
         self.pollers = pollers
         self.rdma = rdma
         self.groups = groups
-        self.hearsMajority = hearsMajority
         self.tolerance = tolerance
-        self.mirror = mirror
     }
 
     /// A member of the view.

@@ -8,11 +8,10 @@ package struct WrongClock: Sendable {
     /// False if the clock has been corrected, or the member has gone.
     package var lasts = true
 
-    package init(member: String, seconds: Int, foundAt: Int64, lasts: Bool = true) {
+    package init(member: String, seconds: Int, foundAt: Int64) {
         self.member = member
         self.seconds = seconds
         self.foundAt = foundAt
-        self.lasts = lasts
     }
 
     /// The fault, as a sentence.

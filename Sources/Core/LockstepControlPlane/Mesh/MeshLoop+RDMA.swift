@@ -162,7 +162,7 @@ extension MeshLoop {
     }
 
     /// Goes on after the other node has tested its path to this node.
-    func noteProbeArrived(of node: MeshNode, over link: MeshConnection) throws(ControlError) {
+    func noteProbeArrived(over link: MeshConnection) throws(ControlError) {
         guard case .awaitingProbe = link.rdma else { throw .outOfTurn }
         guard link.called != nil else { return beginProbe(on: link) }
         sendByRDMA(on: link)

@@ -18,8 +18,8 @@ extension MeshLoop {
             announce(node, link)
         case (.rdma(let offer), let node?):
             try take(offer, of: node, over: link)
-        case (.probeArrived, let node?):
-            try noteProbeArrived(of: node, over: link)
+        case (.probeArrived, _?):
+            try noteProbeArrived(over: link)
         case (.fullPacketsLost, let node?) where link.called != nil:
             guard case .awaitingProbe = link.rdma else { throw .outOfTurn }
             offerSmallerPackets(to: node, on: link)

@@ -9,11 +9,8 @@ package struct Founding: Sendable {
     /// Called when the nodes that this one waits for change.
     package var report: @Sendable (JoinProgress) -> Void = { _ in }
 
-    package init(
-        votes: [VoteSummary] = [], voters: Voters? = nil, report: @escaping @Sendable (JoinProgress) -> Void = { _ in }
-    ) {
+    package init(votes: [VoteSummary] = [], report: @escaping @Sendable (JoinProgress) -> Void = { _ in }) {
         self.votes = votes
-        self.voters = voters
         self.report = report
     }
 }

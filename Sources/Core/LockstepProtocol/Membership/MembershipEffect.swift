@@ -29,8 +29,6 @@ package struct Installation: Hashable, Sendable {
     package let view: MembershipView
     package let previous: MembershipView
     package let decision: Decision
-    /// True if this node was not a member before.
-    package let isJoining: Bool
 
     package var left: [MemberRecord] { gone.filter { decision.leavers.contains($0.peer) } }
     package var failed: [MemberRecord] { unasked.filter { decision.dead.contains($0.peer) } }

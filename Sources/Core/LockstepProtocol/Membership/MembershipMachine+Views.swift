@@ -25,7 +25,7 @@ extension MembershipMachine {
             return true
         }
         firstHolders = decision.holders
-        let installation = Installation(view: next, previous: previous, decision: decision, isJoining: isJoining)
+        let installation = Installation(view: next, previous: previous, decision: decision)
         noteDecided(installation)
         view = next
         role = .member

@@ -343,10 +343,10 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
                         "this node cannot follow a sharded actor",
                         metadata: ["group": "\(map.group.id)", "reason": "\(error)"])
                 }
-                // The pause doubles from 20 milliseconds to about 5 seconds. It throws only if the task is cancelled.
+                // The pause doubles from 20 milliseconds to about 5 seconds.
                 failures += 1
                 let pause = Duration.milliseconds(10 << min(failures, 9))
-                guard (try? await sleep(for: pause)) != nil else { return }
+                guard await sleepUnlessCancelled(for: pause) else { return }
             }
         }
     }

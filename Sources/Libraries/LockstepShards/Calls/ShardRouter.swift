@@ -467,10 +467,7 @@ final class ShardRouter: Sendable {
             if let failure {
                 outcomes = calls.map { _ in ReplyOutcome(error: failure) }
             } else {
-                if let pause = Self.backoff(before: calls) {
-                    // The task is detached, so nothing cancels the pause.
-                    try? await sleep(for: pause)
-                }
+                if let pause = Self.backoff(before: calls) { await sleepUnlessCancelled(for: pause) }
                 outcomes = await send(calls, forgetting: fetched, to: shard)
             }
             note(outcomes, from: shard)

@@ -12,9 +12,6 @@ struct SlotLayout: Codable, Sendable, Equatable {
         shards = Array(0..<count)
     }
 
-    /// Returns the shard that has a slot in ``init(shards:)``.
-    static func firstOwner(of slot: Int, shards count: Int) -> Int { slot * count / Slot.count }
-
     subscript(slot: Int) -> Int { shards[run(of: slot)] }
 
     /// True if one shard has all slots.

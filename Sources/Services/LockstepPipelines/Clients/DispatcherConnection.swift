@@ -76,10 +76,10 @@ final class DispatcherConnection<Role: ClientRole>: Sendable {
 
     deinit { timer.cancel() }
 
-    /// Ends the connection. Every wait then throws `error`.
-    func close(with error: any Error = CancellationError()) {
+    /// Ends the connection. Every wait then throws `CancellationError`.
+    func close() {
         state.withLock { state in
-            end(&state, with: error)
+            end(&state, with: CancellationError())
             state.links.channels.wake.wake()
         }
     }

@@ -397,9 +397,6 @@ package struct ConsumerGroup: Codable, Sendable {
         return phase == .stable ? member.deadline : min(member.deadline, phaseDeadline)
     }
 
-    /// The time at which ``expire(at:)`` has work; nil if no member can be late.
-    var nextDeadline: Int? { members.compactMap(deadline).min() }
-
     /// Returns the members whose time is up, unless they have sent heartbeats.
     func overdueMembers(at now: Int) -> [Member] { members.filter { deadline(of: $0).map { $0 <= now } == true } }
 

@@ -61,9 +61,12 @@ struct PlacementTests {
         let former = try await first.host("chime", placement: placement) { Chime(actorSystem: $0) }
         let client = try await cluster.connect()
         var ofClient = try await client.group(Chime.self, "chime").changes.makeAsyncIterator()
+        func nextOfClient() async throws -> Int? {
+            if case .change(let number, _)? = try await ofClient.next() { number } else { nil }
+        }
         let reading = Task { [changes = former.group.changes] in for try await _ in changes {} }
         try await former.ring(1)
-        guard case .change(1, _)? = try await ofClient.next() else { throw CancellationError() }
+        #expect(try await nextOfClient() == 1)
 
         let late = try await cluster.join("late")
         let present = try await late.host("chime", placement: placement) { Chime(actorSystem: $0) }
@@ -72,7 +75,7 @@ struct PlacementTests {
         let ofLaterReader = await #expect(throws: LockstepError.self) { for try await _ in former.group.changes {} }
         #expect(ofLaterReader?.code == .notReplica)
         try await present.ring(2)
-        guard case .change(2, _)? = try await ofClient.next() else { throw CancellationError() }
+        #expect(try await nextOfClient() == 2)
         await client.close()
         await leave([first, late])
     }

@@ -110,7 +110,7 @@ struct Outbox {
     private(set) var callsDone: UInt64 = 0
     /// The targets whose first calls may be ready to begin.
     private var news: [GroupID] = []
-    /// The effects that ``takeReady(unless:)`` has not returned, the oldest first. Some may be done.
+    /// The effects that ``takeReady(upTo:unless:)`` has not returned, the oldest first. Some may be done.
     private var newEffects: [EffectID.Place] = []
     /// True if a job may have become ready to begin.
     private(set) var hasNews = false

@@ -235,7 +235,7 @@ package struct GroupEngine: ~Copyable {
 
     // MARK: - Deadlines and slow members
 
-    /// The time at which ``expire(at:because:)`` is due, nil if it is not: no caller has an earlier deadline.
+    /// The time at which ``expire(at:because:while:)`` is due, nil if it is not: no caller has an earlier deadline.
     var deadline: Int64? {
         let least = min(queue.earliestDeadline, effectsDue ?? .max)
         return least == .max ? nil : least
