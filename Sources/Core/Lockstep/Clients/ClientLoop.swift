@@ -479,6 +479,10 @@ package final class ClientLoop: SocketLoop {
             note(view, on: link)
         case .replicas(let group, let members):
             for call in link.calls.values where call.session?.group == group { call.session?.replicas = Set(members) }
+            for session in sessions where session.group == group && session.watchLink === link {
+                session.replicas = Set(members)
+                watch(session)
+            }
         case .answer(let number, let answer):
             if let call = link.end(number) { finish(call, answer, link) }
         case .refusal(let number, let code, let sentence):

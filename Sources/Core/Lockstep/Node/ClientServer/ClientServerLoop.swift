@@ -211,10 +211,7 @@ package final class ClientServerLoop: SocketLoop {
         do {
             // Looked up first, so that a client has queues only for groups that exist.
             let channel = try handler.registry.channel(to: request.group)
-            let queue = channel.queue
-            if queue.refusal?.code == .notReplica {
-                send(.replicas(request.group, queue.replicas.map(\.incarnation)), on: guest)
-            }
+            redirect(guest, ifSpareOf: channel)
             let isLong = request.argumentBytes > ControlLimit.payloadBytesMax
             sockets.pollTime = Self.pollTime
             let isNext = guest.queuedJobs.count.load(ordering: .acquiring) == 0
@@ -282,6 +279,13 @@ package final class ClientServerLoop: SocketLoop {
         return way
     }
 
+    /// Names the replicas of a group if this member has none. That ends the client's watches of the group here, and it renews them elsewhere.
+    private func redirect(_ guest: ClientGuest, ifSpareOf channel: CallChannel) {
+        guard channel.queue.refusalOfSpare != nil else { return }
+        guest.watches.removeAll { $0.channel === channel }
+        send(.replicas(channel.group, channel.queue.replicas.map(\.incarnation)), on: guest)
+    }
+
     private func beginWatch(_ job: ClientGuest.Job, of guest: ClientGuest) {
         guard case .watch(let group, let session, let cursor) = job.request else { return }
         do {
@@ -311,7 +315,7 @@ package final class ClientServerLoop: SocketLoop {
         guard let type = channel.actorType as? any ReplicatedActor.Type else {
             preconditionFailure("the group of an actor must know its type")
         }
-        guest.watches.append(ClientWatch(channel.queue.changes, type, for: session, after: cursor))
+        guest.watches.append(ClientWatch(channel, type, for: session, after: cursor))
     }
 
     // MARK: - Replies
@@ -412,6 +416,7 @@ package final class ClientServerLoop: SocketLoop {
                 {
                     send(message, on: guest)
                 }
+                if watch.isWaiting { redirect(guest, ifSpareOf: watch.channel) }
             } catch {
                 // The group has ended here: the client finds another member.
                 close(guest)

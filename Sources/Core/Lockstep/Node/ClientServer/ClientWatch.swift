@@ -1,6 +1,7 @@
 /// Forwards a group's published changes to a client that has a session with it.
 final class ClientWatch {
-    private let feed: ChangeFeed
+    let channel: CallChannel
+    private var feed: ChangeFeed { channel.queue.changes }
     private let type: any ReplicatedActor.Type
     let session: SessionKey
     /// The cursor up to which the client has the changes, perhaps from a member that was ahead of this one.
@@ -12,9 +13,9 @@ final class ClientWatch {
     var isWaiting: Bool { news != nil }
 
     init(
-        _ feed: ChangeFeed, _ type: any ReplicatedActor.Type, for session: SessionKey, after cursor: ChangeCursor
+        _ channel: CallChannel, _ type: any ReplicatedActor.Type, for session: SessionKey, after cursor: ChangeCursor
     ) {
-        self.feed = feed
+        self.channel = channel
         self.type = type
         self.session = session
         known = cursor

@@ -50,7 +50,10 @@ private struct GroupChangeReader<Replica: ReplicatedActor>: ChangeReader {
             case .lagged(let cursor):
                 return .lagged(cursor: cursor)
             case .wait(let reply):
-                if let refusal = group?.refusalOfSpare { reply.fail(refusal) }
+                // The feed of a spare stays silent.
+                if case .member(let channel)? = group?.way, let refusal = channel.current.queue.refusalOfSpare {
+                    reply.fail(refusal)
+                }
                 position = try await reply.value()
             }
         }
@@ -92,12 +95,6 @@ extension Group {
         case .past(_, let point): ChangeFeed.ended(because: point.refusal(in: id))
         case .named(let binding): ChangeFeed.ended(because: binding.failure)
         }
-    }
-
-    /// The error for a reader on a spare, whose feed stays silent; nil on a replica and in a client.
-    fileprivate var refusalOfSpare: LockstepError? {
-        guard case .member(let channel) = way, let refusal = channel.current.queue.refusal else { return nil }
-        return refusal.code == .notReplica ? refusal : nil
     }
 
     /// Returns the cursor after all updates that have run on any member.

@@ -377,6 +377,9 @@ package final class SendQueue: Sendable {
     /// The reason why this queue refuses calls; nil if there is none.
     package var refusal: LockstepError? { state.withLock { $0.failure ?? $0.refusal } }
 
+    /// The error that says that this node has no replica; nil unless the node is a spare.
+    package var refusalOfSpare: LockstepError? { refusal.flatMap { $0.code == .notReplica ? $0 : nil } }
+
     /// True if this node's own replica answers leased queries.
     var answersByLease: Bool {
         trustsLease && !isForwarding.load(ordering: .relaxed)

@@ -230,11 +230,11 @@ package final class ChangeFeed: Sendable {
         for reader in waiting { reader.succeed(Position.count(0)) }
     }
 
-    /// Lets this node's waiting readers look again, because the node has become a spare.
+    /// Lets the waiting readers look again, because the node has become a spare.
     func wakeReaders() {
         let readers = state.withLock { state in
             let end = Position.count(state.shownEver)
-            return state.takeWaiting(for: []).map { (reader: $0, position: end) }
+            return state.takeWaiting(for: nil).map { (reader: $0, position: end) }
                 + exchange(&state.waitingToBegin, with: [])
         }
         for (reader, position) in readers { reader.succeed(position) }
