@@ -55,10 +55,12 @@ struct PlacementTests {
 
     @Test("When a replica moves away, a reader on its member gets an error, and a client's reader continues")
     func readersOfAMovedReplica() async throws {
-        let cluster = ClusterFixture(size: 1)
-        let first = try await cluster.found()[0]
-        let placement = ReplicaPlacement.custom("the last") { Array($0.members.suffix(1)) }
-        let former = try await first.host("chime", placement: placement) { Chime(actorSystem: $0) }
+        let cluster = ClusterFixture(size: 2)
+        let nodes = try await cluster.found()
+        let placement = ReplicaPlacement.custom("the last two") { Array($0.members.suffix(2)) }
+        let former = try await nodes[0].host("chime", placement: placement) { Chime(actorSystem: $0) }
+        _ = try await nodes[1].host("chime", placement: placement) { Chime(actorSystem: $0) }
+        // The client reads through the first member.
         let client = try await cluster.connect()
         var ofClient = try await client.group(Chime.self, "chime").changes.makeAsyncIterator()
         func nextOfClient() async throws -> Int? {
@@ -77,7 +79,7 @@ struct PlacementTests {
         try await present.ring(2)
         #expect(try await nextOfClient() == 2)
         await client.close()
-        await leave([first, late])
+        await leave(nodes + [late])
     }
 
     private func join(_ name: String, in cluster: ClusterFixture, tier: String) async throws -> Node {
