@@ -18,7 +18,7 @@ final class ShardWorkload: Workload, @unchecked Sendable {
     unowned let world: ClusterWorld
     /// True once a program has found all calls after the faults, with no slot moving or held.
     var isVerified = false
-    /// The different sizes that the shards have reported. A move or a queue of transactions adds new sizes as long as it advances.
+    /// The different sizes that the shards have advanced to. A move or a queue of transactions adds new sizes as long as it advances.
     fileprivate var sizes: Set<[Int]> = []
     /// For each program, a closure that lets it read a key at once.
     fileprivate var readers: [(String) -> Void] = []
@@ -84,6 +84,8 @@ private final class ShardProgram: Program, @unchecked Sendable {
     private unowned let engine: ClusterEngine
     private let workload: ShardWorkload
     private var isDissolved = false
+    /// The size of the waiting work that each shard of this node has last reported.
+    private var waiting: [Int: Int] = [:]
     private var book: ShardChecker { workload.book }
     private var world: ClusterWorld { workload.world }
     /// False once the node has died, so that its program gets no answer.
@@ -106,7 +108,12 @@ private final class ShardProgram: Program, @unchecked Sendable {
         var tuning = workload.setup.tuning
         // Without the sizes, a slow recovery would count as a stall, and so as the discovery of an injected bug.
         tuning.reportSizes = { [weak self] sizes in
-            if let self, isAlive { workload.sizes.insert(sizes) }
+            guard let self, isAlive else { return }
+            let (shard, slots, size) = (sizes[0], sizes[1], sizes[2])
+            // A queue also grows in a deadlock, with each attempt to verify. So only a queue that shrinks has advanced.
+            let hasShrunk = size < waiting[shard, default: 0]
+            waiting[shard] = size
+            workload.sizes.insert(hasShrunk ? [shard, slots, size] : [shard, slots])
         }
         // An injected bug must be found by the checkers of the calls, so the invariants stay out of such a run.
         if tuning.injectedBug == nil {
