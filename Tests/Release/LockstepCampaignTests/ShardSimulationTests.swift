@@ -7,12 +7,12 @@ struct ShardSimulationTests {
     @Test("Calls by key are strictly serializable through moves, upgrades, rebalancing and every fault")
     func keepsItsPromises() {
         var counts: [String: Int] = [:]
-        for seed in 1...40 as ClosedRange<UInt64> {
+        for seed in 1...60 as ClosedRange<UInt64> {
             let result = ShardSimulation(seed: seed).run()
             #expect(result.violation == nil, "lockstep-lab sim --shards --replay \(seed)")
             counts.merge(result.counts, uniquingKeysWith: +)
         }
-        #expect(counts.count == 11 && counts.values.allSatisfy { $0 >= 20 }, "\(counts)")
+        #expect(counts.count == 13 && counts.values.allSatisfy { $0 >= 20 }, "\(counts)")
     }
 
     @Test("A rolling upgrade of shards with one replica passes, with the seed that breaks without the rule on forms")
