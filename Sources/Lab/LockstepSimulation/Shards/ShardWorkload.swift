@@ -109,7 +109,9 @@ private final class ShardProgram: Program, @unchecked Sendable {
         // Without the sizes, a slow recovery would count as a stall, and so as the discovery of an injected bug.
         tuning.reportSizes = { [weak self] sizes in
             guard let self, isAlive else { return }
-            let (shard, slots, size) = (sizes[0], sizes[1], sizes[2])
+            let shard = sizes[0]
+            let slots = sizes[1]
+            let size = sizes[2]
             // A queue also grows in a deadlock, with each attempt to verify. So only a queue that shrinks has advanced.
             let hasShrunk = size < waiting[shard, default: 0]
             waiting[shard] = size
