@@ -281,7 +281,7 @@ package final class ClientServerLoop: SocketLoop {
 
     /// Names the replicas of a group if this member has none. That ends the client's watches of the group here, and it renews them elsewhere.
     private func redirect(_ guest: ClientGuest, ifSpareOf channel: CallChannel) {
-        guard channel.queue.refusalOfSpare != nil else { return }
+        guard channel.queue.refusal?.code == .notReplica else { return }
         guest.watches.removeAll { $0.channel === channel }
         send(.replicas(channel.group, channel.queue.replicas.map(\.incarnation)), on: guest)
     }

@@ -51,7 +51,7 @@ private struct GroupChangeReader<Replica: ReplicatedActor>: ChangeReader {
                 return .lagged(cursor: cursor)
             case .wait(let reply):
                 // The feed of a spare stays silent.
-                if case .member(let channel)? = group?.way, let refusal = channel.current.queue.refusalOfSpare {
+                if case .member(let channel)? = group?.way, let refusal = channel.current.queue.refusalOfReaders {
                     reply.fail(refusal)
                 }
                 position = try await reply.value()

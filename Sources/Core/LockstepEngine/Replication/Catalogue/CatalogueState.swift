@@ -592,6 +592,11 @@ package struct CatalogueState: Codable, Sendable {
         hasBegun(group) && groups[group.name]?.hosts[view.me.incarnation]?.status == .spare
     }
 
+    /// Returns true if this node's replica was outvoted, and has not been refilled yet.
+    func awaitsRefill(in group: GroupID, of view: ClusterView) -> Bool {
+        groups[group.name]?.hosts[view.me.incarnation]?.isOutvoted == true
+    }
+
     /// The replicas of a group, if this node hosts it and has none; nil if this node has one, or if that may
     /// change soon.
     func replicasElsewhere(of group: GroupID, in view: ClusterView) -> [ClusterView.Member]? {

@@ -104,7 +104,7 @@ extension GroupEngine {
 
     /// Makes this node a spare in this view; a later replica must be given the state. Calls are refused if the group has settled on
     /// `replicas`. If that is nil, this node may soon have a replica, and calls wait.
-    mutating func becomeSpare(of replicas: [ClusterView.Member]?) {
+    mutating func becomeSpare(of replicas: [ClusterView.Member]?, awaitingRefill: Bool = false) {
         isRestored = false
         backlog = nil
         attempt += 1
@@ -117,7 +117,7 @@ extension GroupEngine {
             features.runner?.command { $0?.replica.discardState() }
         }
         let reason = LockstepError.notReplica(group, replicas.map(\.name))
-        queue.refuse(because: reason, replicas: replicas)
+        queue.refuse(because: reason, replicas: replicas, awaitingRefill: awaitingRefill)
         refuseEarly(reason)
     }
 

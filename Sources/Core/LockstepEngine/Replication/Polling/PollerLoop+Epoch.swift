@@ -158,7 +158,7 @@ extension PollerLoop {
         } else if catalogue.state.isSpare(in: group, of: view) {
             let replicas = catalogue.state.replicasElsewhere(of: group, in: view)
             if replicas != nil { poller.retained[group] = nil }
-            engine.value.becomeSpare(of: replicas)
+            engine.value.becomeSpare(of: replicas, awaitingRefill: catalogue.state.awaitsRefill(in: group, of: view))
         }
     }
 

@@ -21,9 +21,10 @@ extension SendQueue {
     }
 
     /// Refuses all calls until this node has a replica again; it has none in the present view.
-    func refuse(because error: LockstepError, replicas: [ClusterView.Member] = []) {
+    func refuse(because error: LockstepError, replicas: [ClusterView.Member] = [], awaitingRefill: Bool = false) {
         let (queries, unsent, dropped) = state.withLock { state in
             state.refusal = error
+            state.awaitsRefill = awaitingRefill
             state.replicas = replicas
             let queries = Swift.exchange(&state.queries, with: []) + Swift.exchange(&state.unordered, with: [])
             return (queries, state.takeUnsent(), Swift.exchange(&state.carryover, with: Carryover()).callers)

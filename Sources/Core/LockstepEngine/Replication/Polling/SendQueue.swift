@@ -89,6 +89,8 @@ package final class SendQueue: Sendable {
         package var failure: LockstepError?
         /// The error for calls while this node has no replica in the present view.
         var refusal: LockstepError?
+        /// True if the refusal lasts only until this node's outvoted replica is refilled.
+        var awaitsRefill = false
         /// Takes a query to another member; nil if the group can be called only with a replica.
         var askElsewhere: (@Sendable (OutgoingQuery) -> Void)?
         /// The last move of the replica for which this node has waited for its calls.
@@ -377,8 +379,10 @@ package final class SendQueue: Sendable {
     /// The reason why this queue refuses calls; nil if there is none.
     package var refusal: LockstepError? { state.withLock { $0.failure ?? $0.refusal } }
 
-    /// The error that says that this node has no replica; nil unless the node is a spare.
-    package var refusalOfSpare: LockstepError? { refusal.flatMap { $0.code == .notReplica ? $0 : nil } }
+    /// The error for this node's readers of changes on a spare. The readers of an outvoted replica wait for its refill instead.
+    var refusalOfReaders: LockstepError? {
+        state.withLock { $0.refusal?.code == .notReplica && !$0.awaitsRefill ? $0.refusal : nil }
+    }
 
     /// True if this node's own replica answers leased queries.
     var answersByLease: Bool {
