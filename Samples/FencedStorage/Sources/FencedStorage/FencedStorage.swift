@@ -44,7 +44,7 @@ struct FencedStorage {
                 $0.contains("has written") && token(of: held) < token(of: $0)
             })
         first.resume()
-        print("a goes on, and thinks that the lock is its own")
+        print("a continues, and thinks that it still holds the lock")
         if checksTokens {
             print(try await first.line(within: .seconds(30)) { $0.contains("is refused") })
         } else {

@@ -24,7 +24,7 @@ struct Writer {
         }
     }
 
-    /// Like much that writes, this does not look whether its task has been cancelled: so it goes on when it should not.
+    /// Like many writers, this function does not check whether its task has been cancelled, so it continues when it should not.
     private func write(under token: FencingToken) throws {
         for line in 1...Self.linesOfATurn {
             usleep(10_000)

@@ -107,11 +107,8 @@ private final class ShardProgram: Program, @unchecked Sendable {
     private func run() async {
         var tuning = workload.setup.tuning
         // Without the sizes, a slow recovery would count as a stall, and so as the discovery of an injected bug.
-        tuning.reportSizes = { [weak self] sizes in
+        tuning.reportSizes = { [weak self] shard, slots, size in
             guard let self, isAlive else { return }
-            let shard = sizes[0]
-            let slots = sizes[1]
-            let size = sizes[2]
             // A queue also grows in a deadlock, with each attempt to verify. So only a queue that shrinks has advanced.
             let hasShrunk = size < waiting[shard, default: 0]
             waiting[shard] = size

@@ -80,7 +80,7 @@ extension ShardUpdate {
     func reportViolatedInvariant() {
         if let report = shard.tuning.reportSizes, shard.state.epoch > 0 {
             let waiting = shard.state.holds.values.reduce(0) { $0 + 1 + $1.queue.count }
-            report([index, shard.state.pointers.slots(of: index).slotCount, waiting])
+            report(index, shard.state.pointers.slots(of: index).slotCount, waiting)
         }
         guard let report = shard.tuning.reportViolation else { return }
         do {

@@ -22,7 +22,7 @@ package struct ShardTuning: Sendable {
     /// If set, a shard checks its invariants after each step of its protocol, and passes a violation to this function.
     package var reportViolation: (@Sendable (Shard.InvariantViolation) -> Void)?
     /// If set, a shard passes its index, its number of slots and the size of its waiting work to this function after each such step.
-    package var reportSizes: (@Sendable ([Int]) -> Void)?
+    package var reportSizes: (@Sendable (_ shard: Int, _ slots: Int, _ waiting: Int) -> Void)?
 
     package init() {}
 }

@@ -80,8 +80,8 @@ private struct PlacedCluster {
     var spread: Int { (loads.max() ?? 0) - (loads.min() ?? 0) }
 }
 
-@Suite("Rebalancing", .timeLimit(.minutes(2)))
-struct RebalancingTests {
+@Suite("Rebalancing in the catalogue", .timeLimit(.minutes(2)))
+struct RebalancingSimulationTests {
     @Test("The 64th member takes only its share of 1,024 shards, in two views")
     func atFullSize() {
         var cluster = PlacedCluster(members: 63, groups: 1024, zones: 1)
@@ -115,7 +115,10 @@ struct RebalancingTests {
         #expect(cluster.replicas.allSatisfy { Set($0.map(\.labels.zone)).count == 3 && $0.count == 3 })
         #expect(cluster.loads == [15, 15, 15, 15, 10, 10, 10])
     }
+}
 
+@Suite("Rebalancing", .timeLimit(.minutes(2)))
+struct RebalancingTests {
     @Test("Three new members take replicas while the calls of all members go on, each once", arguments: [false, true])
     func inARunningCluster(isDurable: Bool) async throws {
         try await DurableCluster.with { cluster in

@@ -65,7 +65,8 @@ extension Group {
     ///
     /// In a client, the sequence starts after the last update whose result the client has, and continues when members
     /// fail. It keeps the client's session open. On a member that is a spare, or becomes one, the sequence ends with
-    /// ``LockstepError/Code/notReplica``.
+    /// ``LockstepError/Code/notReplica``. A member whose replica was outvoted is not such a spare: its sequence waits until the
+    /// replica has been refilled.
     public var changes: Changes<Replica.Change> {
         Changes(GroupChangeReader(feed(after: nil), after: nil, following: followed))
     }
