@@ -107,7 +107,7 @@ def test_a_hot_container_or_bitmap_is_read_from_disk_once(store):
 
 def test_a_container_that_stays_in_memory_counts_as_one_entry(store):
     call = store.connect(0)
-    call("RPUSH", "long", 0)
+    call("SADD", "large", 0)
     before = store.metric("entries")
-    call("RPUSH", "long", *range(5000))
+    call("SADD", "large", *range(5000))
     assert store.metric("entries") == before
