@@ -80,6 +80,7 @@ def python_producer(address, records):
         sent.add_callback(lambda value, place: records.wrote("kafka-python", place.partition, place.offset, value), value)
         time.sleep(0.004)
     producer.flush()
+    producer.close()
 
 
 async def async_producer(address, records):
@@ -106,6 +107,7 @@ def python_consumer(address, records):
         with contextlib.suppress(kafka.errors.KafkaConnectionError):
             for message in itertools.chain(*consumer.poll(200).values()):
                 records.read("kafka-python", message.partition, message.offset, message.value)
+    consumer.close()
 
 
 async def async_consumer(address, records):

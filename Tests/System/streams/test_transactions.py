@@ -63,7 +63,8 @@ class Client:
     """Runs one transaction in each step, and begins a new epoch after any error."""
 
     def __init__(self, store, name, **further):
-        self.settings = settings(store, transactional_id=name, transaction_timeout_ms=10_000, **further)
+        # docs/streams/README.md recommends this strategy for transactional producers of librdkafka.
+        self.settings = settings(store, transactional_id=name, transaction_timeout_ms=10_000, metadata_recovery_strategy="none", **further)
         self.producer = None
         self.errors = collections.Counter()
 

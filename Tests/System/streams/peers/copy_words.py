@@ -5,7 +5,8 @@ import sys
 from confluent_kafka import Consumer, Producer
 
 brokers = {"bootstrap.servers": sys.argv[1]}
-producer = Producer(brokers | {"transactional.id": "copy"})
+# docs/streams/README.md recommends this strategy for transactional producers of librdkafka.
+producer = Producer(brokers | {"transactional.id": "copy", "metadata.recovery.strategy": "none"})
 member = {"group.id": "copy", "group.instance.id": "only", "group.protocol": "consumer"}
 consumer = Consumer(brokers | member | {"enable.auto.commit": False, "auto.offset.reset": "earliest"})
 producer.init_transactions()

@@ -19,7 +19,8 @@ app = Application(
     state_dir=sys.argv[2],
     commit_interval=0.2,
     consumer_extra_config={"session.timeout.ms": 6000},
-    producer_extra_config={"transaction.timeout.ms": 10_000},
+    # docs/streams/README.md recommends this strategy for transactional producers of librdkafka.
+    producer_extra_config={"transaction.timeout.ms": 10_000, "metadata.recovery.strategy": "none"},
 )
 app.dataframe(app.topic("words")).apply(increment, stateful=True).to_topic(app.topic("counts"))
 app.run()
