@@ -104,8 +104,9 @@ private final class Operator {
 
 @Suite("A ledger of all acknowledged calls", .timeLimit(.minutes(3)))
 struct LedgerTests {
+    // One seed keeps two processors busy, so seeds that ran side by side would use up each other's time limit.
     @Test(
-        "No release, rollback, crash or resize changes a debt that a customer was told",
+        "No release, rollback, crash or resize changes a debt that a customer was told", .serialized,
         arguments: 1...3 as ClosedRange<UInt64>)
     func debts(seed: UInt64) async throws {
         try await withTestCluster(of: 3, durable: true) { cluster in
