@@ -81,7 +81,7 @@ private struct PlacedCluster {
 }
 
 @Suite("Rebalancing in the catalogue", .timeLimit(.minutes(2)))
-struct RebalancingSimulationTests {
+struct RebalancingPlanTests {
     @Test("The 64th member takes only its share of 1,024 shards, in two views")
     func atFullSize() {
         var cluster = PlacedCluster(members: 63, groups: 1024, zones: 1)
