@@ -115,16 +115,23 @@ struct MeshRDMATests {
         try rig.hosts.begin(.cutOff(2))
         let pair = try await members(in: rig)
         pair[0].mesh.connect(to: pair[1].mesh.own)
-        for member in pair { #expect(try await member.connection().contains("did not reach")) }
+        for member in pair {
+            // The probe is lost if the kernel still knows the other host's hardware address. Otherwise connecting fails.
+            let reason = try await member.connection()
+            #expect(reason.contains("did not reach") || reason.contains("No RDMA connection can be made"))
+        }
         try rig.hosts.end(.cutOff(2))
         var sent: UInt16 = 0
         func send() {
             sent &+= 1
             for place in 0...1 { pair[place].mesh.send(sent, [], to: pair[1 - place].mesh.own.id) }
         }
+        // The steps of the switch queue behind the posts, and a slow machine would fall ever further behind a sender without a limit.
+        let postsInFlightMax = 32
         for member in pair {
             while try await !member.connection().contains("packets of") {
                 send()
+                for receiver in pair { _ = try await receiver.kinds(count: Int(sent) - postsInFlightMax) }
                 try await Task.sleep(for: .microseconds(500))
             }
         }

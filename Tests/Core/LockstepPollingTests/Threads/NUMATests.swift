@@ -40,6 +40,8 @@ struct NUMATests {
             let ledgers = try await hostEverywhere(GroupID("group \(poller)"), on: nodes, options: options) {
                 Ledger(actorSystem: $0)
             }
+            // A replica that joins after an update has no page for that update in its copy of the sender's ring.
+            for ledger in ledgers { try await ledger.group.wait(forMembers: nodes.count) }
             for ledger in ledgers { _ = try await ledger.store([UInt8](repeating: 1, count: 10_000)) }
             for node in nodes {
                 let registry = node.lifecycle.incarnation.registry
