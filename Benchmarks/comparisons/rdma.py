@@ -1,7 +1,9 @@
 """Measures RDMA writes between two hosts beside ib_write_lat and ib_write_bw. Run the same command on both hosts."""
 
 import json
+import math
 import os
+import statistics
 import subprocess
 import time
 from pathlib import Path
@@ -19,9 +21,23 @@ LARGE_WRITES_IN_FLIGHT = 8
 PATH_OPTIONS = {"LOCKSTEP_RDMA_GID_INDEX": "--gid-index", "LOCKSTEP_RDMA_TRAFFIC_CLASS": "--tclass", "LOCKSTEP_RDMA_SERVICE_LEVEL": "--sl"}
 # The time within which the other host must have begun the same step.
 MEETING_SECONDS = 300
+# Both hosts make the same number of runs, since neither sees the figures of the other.
+PERFTEST_RUNS = 3
 
 
-def perftest(program, *words, options):
+def perftest(program, *words, column, options):
+    """Returns the median of one column over several runs of a tool of perftest.
+
+    On a busy host, a run has succeeded with an infinite latency, probably because perftest could not measure the processor's
+    frequency. A run without a usable figure is left out.
+    """
+    figures = [run_perftest(program, *words, options=options)[column] for _ in range(PERFTEST_RUNS)]
+    valid = [figure for figure in figures if 0 < figure < math.inf]
+    assert valid, f"{program} has reported only {figures}. Run the comparison again on idle hosts."
+    return statistics.median(valid)
+
+
+def run_perftest(program, *words, options):
     """Runs one side of a tool of perftest, and returns the numbers in the last row of its table. The first host is the server."""
     # Lockstep's first poller runs on the cores near the device too.
     near = Path(f"/sys/class/infiniband/{options.device}/device/local_cpulist")
@@ -65,10 +81,10 @@ def main():
 
     # The columns are: bytes, iterations, least, greatest and typical microseconds.
     words = ["--size", SMALL_BYTES, "--inline_size", SMALL_BYTES, "--iters", 10_000 * options.seconds]
-    latency = perftest("ib_write_lat", *words, options=options)[4]
+    latency = perftest("ib_write_lat", *words, column=4, options=options)
     # The columns are: bytes, iterations, peak and average Gb/s.
     words = ["--size", LARGE_BYTES, "--tx-depth", LARGE_WRITES_IN_FLIGHT, "--duration", options.seconds + 3, "--report_gbits"]
-    rate = perftest("ib_write_bw", *words, options=options)[3]
+    rate = perftest("ib_write_bw", *words, column=3, options=options)
     figures = lockstep(options)
     if figures is None:
         print("The other host prints the report.")
