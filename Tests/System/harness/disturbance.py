@@ -12,10 +12,14 @@ from .store import NODES, victims_of
 
 
 class Clients:
-    """Three clients at each node. A client may lose its connection only because of a fault of its own node."""
+    """Three clients at each node. A client may lose its connection only because of a fault of its own node.
 
-    def __init__(self, store):
+    `pause` returns the seconds for which a client rests after a step, from the seconds that the step has taken.
+    """
+
+    def __init__(self, store, pause=lambda seconds: 0):
         self.store = store
+        self._pause = pause
         self.history = History()
         self._is_running = True
         self._disturbed_nodes = set()
@@ -51,7 +55,9 @@ class Clients:
             try:
                 connection = self.store.connect(node)
                 while self._is_running:
+                    start = time.monotonic()
                     step(connection)
+                    time.sleep(self._pause(time.monotonic() - start))
             except OSError as error:
                 is_excused = node in self._disturbed_nodes or recoveries != self._recoveries[node]
                 if connection and not is_excused:
@@ -62,8 +68,11 @@ class Clients:
                 return
 
 
-def disturb(store, clients, draw, faults, seconds=1):
-    """Causes one of the faults, ends it within some seconds, and returns its name."""
+def disturb(store, clients, draw, faults, seconds=1, restarts_slowly=False):
+    """Causes one of the faults, ends it within some seconds, and returns its name.
+
+    A node closes its connections after some seconds without a majority. That is excused only if the store `restarts_slowly`.
+    """
     node = draw.choice(NODES)
     fault = draw.choice(faults)
     if fault == "resize":
@@ -74,7 +83,10 @@ def disturb(store, clients, draw, faults, seconds=1):
         silence = store.processes[node].stopped()
     if fault == "cut":
         silence = store.cut_off(node)
-    with clients.expecting_losses(killed=victims, silenced=[node] if fault in ("stop", "cut") else []):
+    silenced = [node] if fault in ("stop", "cut") else []
+    if restarts_slowly and fault == "kill two":
+        silenced = NODES
+    with clients.expecting_losses(killed=victims, silenced=silenced):
         store.kill(*victims)
         with silence:
             time.sleep(draw.uniform(0.05, seconds))

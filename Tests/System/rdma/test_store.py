@@ -17,7 +17,7 @@ from harness.store import NODES, Store
 from harness.waiting import repeating, until
 
 HOST_FUNCTIONS = Path("/run/rig/hosts")
-# Code runs five to six times slower in the rig.
+# Code runs five to thirty times slower in the rig.
 FAILURE_SECONDS = 3
 MONITORING_PORT = 9400
 
@@ -88,7 +88,8 @@ class LargeValues:
 def test_the_history_is_linearizable_under_faults(option, size, tmp_path):
     draw = random.Random(option("seed", 1))
     with StoreOverRDMA() as store:
-        clients = Clients(store)
+        # An emulated guest can be 30 times slower than its host. Clients without a pause would leave a restarting node no processor.
+        clients = Clients(store, pause=lambda seconds: min(10 * seconds, 3))
         values = LargeValues(store)
         caused = collections.Counter()
         deadline = time.monotonic() + size("seconds", short=200, long=900)
@@ -96,7 +97,7 @@ def test_the_history_is_linearizable_under_faults(option, size, tmp_path):
             while time.monotonic() < deadline:
                 for fault in draw.sample(["kill", "stop", "cut", "cut", "kill two"], 5):
                     time.sleep(draw.uniform(1, 3))
-                    caused[disturb(store, clients, draw, [fault], seconds=2 * FAILURE_SECONDS)] += 1
+                    caused[disturb(store, clients, draw, [fault], seconds=2 * FAILURE_SECONDS, restarts_slowly=True)] += 1
         clients.stop()
 
         print(f"{clients.history}; {len(values.acknowledged)} large values; {dict(caused)}")
