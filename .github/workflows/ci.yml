@@ -20,7 +20,7 @@ jobs:
       image: swift:6.3-bookworm
       # The tests of mounts need FUSE.
       options: --privileged
-    timeout-minutes: 60
+    timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:
@@ -39,7 +39,7 @@ jobs:
       image: swift:6.3-bookworm
       # Some checks make network and mount namespaces.
       options: --privileged
-    timeout-minutes: 120
+    timeout-minutes: 180
     strategy:
       fail-fast: false
       matrix:
